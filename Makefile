@@ -16,6 +16,9 @@ COMMIT  ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 # When the commit was made, not when it was built: the same sources give the same bytes.
 DATE    ?= $(shell TZ=UTC git show -s --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd HEAD 2>/dev/null || echo unknown)
 
+# The commits that count as released, oldest first. A copy of the tree that only installs may lack the list.
+released := $(shell awk '/^[0-9]/ { print $$2 }' $(wildcard internal/dev/released/list.txt) </dev/null)
+
 # Health and metrics are plain HTTP/1.1, so HTTP/2 stays out, and so does the library's generator of manuals.
 TAGS := nethttpomithttp2,urfave_cli_no_docs
 # The race detector needs cgo, and with cgo Pebble would compile a zstd in C that no release has.
@@ -162,7 +165,7 @@ tools: go-ready $(linter) $(apidiff)
 
 .PHONY: apidiff
 apidiff: go-ready $(apidiff) ## check that programs written for the releases still compile, and list new public names
-	@mk/apidiff $(APIDIFF_VERSION) 5fe82c9a eff09303 c03579b6 1affe7e2 b83fde65 2ff7358f 98a7dfe8 a0b5215 116c201
+	@mk/apidiff $(APIDIFF_VERSION) $(released)
 
 .PHONY: docs
 docs: ## write the manual pages that are made from the code

@@ -113,7 +113,7 @@ check-deb: ## check the packages in dist/ (needs lintian shellcheck mandoc groff
 	fish --no-execute $$d/usr/share/fish/vendor_completions.d/*
 
 # The release that try-device upgrades from, and the steps that it runs; deploy/device/README.md lists them.
-LAST_RELEASE ?= 5fe82c9a
+LAST_RELEASE ?= $(lastword $(released))
 STEPS        ?=
 last_deb = bin/device/edged-$(LAST_RELEASE).deb
 .PHONY: try-device

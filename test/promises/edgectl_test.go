@@ -14,20 +14,16 @@ func TestEdgectl_worksWithAnotherRelease(t *testing.T) {
 	}
 	t.Parallel()
 	// Each case builds its own programs, so a release that only the long run has skips no other case.
-	for name, c := range map[string]struct{ edgectl, edged func(testing.TB) string }{
-		"edgectl of 116c201":  {then.compiled, programs},
-		"edged of 116c201":    {programs, then.compiled},
-		"edgectl of 2ff7358f": {fourth.programs, programs},
-		"edged of 2ff7358f":   {programs, fourth.programs},
-		"edgectl of b83fde65": {fifth.programs, programs},
-		"edged of b83fde65":   {programs, fifth.programs},
-		"edgectl of 1affe7e2": {sixth.programs, programs},
-		"edged of 1affe7e2":   {programs, sixth.programs},
-		"edgectl of eff09303": {lateSeventh.programs, programs},
-		"edged of eff09303":   {programs, lateSeventh.programs},
-		"edgectl of 5fe82c9a": {eighth.programs, programs},
-		"edged of 5fe82c9a":   {programs, eighth.programs},
-	} {
+	type builders struct{ edgectl, edged func(testing.TB) string }
+	cases := map[string]builders{
+		"edgectl of " + then.commit: {then.compiled, programs},
+		"edged of " + then.commit:   {programs, then.compiled},
+	}
+	for _, release := range upgradesFrom(fourth) {
+		cases["edgectl of "+release.commit] = builders{release.programs, programs}
+		cases["edged of "+release.commit] = builders{programs, release.programs}
+	}
+	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			edgectl := c.edgectl(t)
 			n := newNode(t, c.edged(t), "pi")

@@ -53,6 +53,7 @@ type mqttOptions struct {
 	id         string
 	v5, clean  bool
 	receiveMax uint16 // 0 for the default
+	expiry     uint32 // The session lasts this many seconds, and 0 stands for a day.
 	will       *message
 }
 
@@ -107,7 +108,7 @@ func dialMQTT(t testing.TB, n *node, o mqttOptions) *mqttClient {
 	t.Cleanup(c.drop)
 	var properties []string
 	if !o.clean {
-		properties = append(properties, sessionExpiry+uint32Bytes(24*60*60))
+		properties = append(properties, sessionExpiry+uint32Bytes(cmp.Or(o.expiry, 24*60*60)))
 	}
 	if o.receiveMax > 0 {
 		properties = append(properties, receiveMaximum+uint16Bytes(o.receiveMax))

@@ -12,10 +12,39 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"edged/internal/dev/released"
 )
 
 // releases are the commits whose users and data the promises are about. Each has a directory in testdata.
-var releases = []*past{then, second, third, fourth, fifth, sixth, seventh, lateSeventh, eighth}
+var releases = listReleases()
+
+func listReleases() []*past {
+	var all []*past
+	for _, release := range released.All() {
+		all = append(all, &past{number: release.Number, commit: release.Commit})
+	}
+	return all
+}
+
+// numbered returns the last commit of a release.
+func numbered(number string) *past {
+	for _, release := range slices.Backward(releases) {
+		if release.number == number {
+			return release
+		}
+	}
+	panic("the list of releases lacks " + number)
+}
+
+// commitsFrom returns a released commit and all later commits.
+func commitsFrom(first *past) []*past { return releases[slices.Index(releases, first):] }
+
+// upgradesFrom is commitsFrom for the tests that run a release. The last commit of a release stands for its others.
+func upgradesFrom(first *past) []*past {
+	isReplaced := func(p *past) bool { return p != numbered(p.number) }
+	return slices.DeleteFunc(slices.Clone(commitsFrom(first)), isReplaced)
+}
 
 // compare checks lines against the list NAME.txt of each release. Every line of a list has to be among them; new lines
 // are fine.
@@ -89,7 +118,7 @@ func (p *past) write(t *testing.T, tests, what string) string {
 			t.Fatal(err)
 		}
 	}
-	for _, harness := range []string{"internal/nodeproc", "internal/dev/inputs"} {
+	for _, harness := range []string{"internal/nodeproc", "internal/dev/inputs", "internal/dev/released"} {
 		copied := filepath.Join(p.tree(t), harness)
 		original := os.DirFS(filepath.Join(root, harness))
 		if err := errors.Join(os.RemoveAll(copied), os.CopyFS(copied, original)); err != nil {
@@ -112,6 +141,7 @@ func (p *past) write(t *testing.T, tests, what string) string {
 
 // past is an older commit.
 type past struct {
+	number       string // It is empty if the commit is no release.
 	commit       string
 	once, build  sync.Once
 	dir          string // of the tree and of the programs
@@ -119,25 +149,26 @@ type past struct {
 	buildErr     error  // set by build
 }
 
+// A release has a name here only if a test is about that release.
 var (
 	// then is the first release.
-	then = &past{commit: "116c201"}
+	then = numbered("0.1")
 	// second is the second release, and the first with MQTT.
-	second = &past{commit: "a0b5215"}
+	second = numbered("0.2")
 	// third is the third release, and the first with transactions and backups.
-	third = &past{commit: "98a7dfe8"}
+	third = numbered("0.3")
 	// fourth is the fourth release, and the first with lineage, queues, summaries and the ledger of authorities.
-	fourth = &past{commit: "2ff7358f"}
+	fourth = numbered("0.4")
 	// fifth is release 0.5, and the first with stranded records, corrections of the clock and choices for devices.
-	fifth = &past{commit: "b83fde65"}
+	fifth = numbered("0.5")
 	// sixth is release 0.6, and the first with chosen leaders and held backups.
-	sixth = &past{commit: "1affe7e2"}
-	// seventh is release 0.7. It has the features of release 0.6.
-	seventh = &past{commit: "c03579b6"}
-	// lateSeventh is the last commit of release 0.7. It stands for seventh in the tests that run a release.
-	lateSeventh = &past{commit: "eff09303"}
+	sixth = numbered("0.6")
+	// lateSeventh is the last commit of release 0.7. It has the features of release 0.6.
+	lateSeventh = numbered("0.7")
 	// eighth is release 0.8, and the first with the key index and the notes of what is set aside.
-	eighth = &past{commit: "5fe82c9a"}
+	eighth = numbered("0.8")
+	// ninth is release 0.9, and the first with the marks of wills and the notes of finished put-backs.
+	ninth = numbered("0.9")
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )
@@ -187,16 +218,20 @@ func (p *past) tree(t testing.TB) string {
 	return p.dir
 }
 
-// isEarly reports whether the commit is older than release 0.4.
-func (p *past) isEarly() bool { return p == then || p == guarded || p == second || p == third }
+// isUpgradedInCI reports whether CI tests the upgrade from the commit. Each such commit costs a build, so their number
+// is fixed. Releases 0.4 and 0.5 stay, because their upgrades turn features on.
+func (p *past) isUpgradedInCI() bool {
+	const recentCount = 2
+	all := upgradesFrom(then)
+	isRecent := slices.Contains(all[len(all)-recentCount:], p)
+	return isRecent || p == fourth || p == fifth
+}
 
-// programs returns what compiled does, for a test of an upgrade. Only the long run has the early commits, and release
-// 0.6, whose features release 0.7 has too.
+// programs returns what compiled does, for a test of an upgrade. Only the long run has all commits.
 func (p *past) programs(t testing.TB) string {
 	t.Helper()
-	needsLongRun := p.isEarly() || p == sixth
-	if needsLongRun && os.Getenv("EDGED_TEST_LONG") == "" {
-		t.Skip("make test-upgrades runs the upgrades from releases 0.1 to 0.3, and from 0.6")
+	if !p.isUpgradedInCI() && os.Getenv("EDGED_TEST_LONG") == "" {
+		t.Skip("make test-upgrades runs the upgrade from", p.commit)
 	}
 	return p.compiled(t)
 }

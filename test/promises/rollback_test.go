@@ -23,10 +23,7 @@ func TestRollback_losesNothingUntilTheUpgradeIsFinished(t *testing.T) {
 		t.Skip("it builds the released commits")
 	}
 	t.Parallel()
-	for _, release := range releases {
-		if release == seventh { // lateSeventh is the same release.
-			continue
-		}
+	for _, release := range upgradesFrom(then) {
 		for _, size := range []int{1, 3} {
 			t.Run(fmt.Sprint(release.commit, "/", size), func(t *testing.T) {
 				t.Parallel()

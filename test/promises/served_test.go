@@ -45,6 +45,9 @@ func TestReleased_served(t *testing.T) {
 	if writesFor(fifth) {
 		script = append(script, answersOf(n, ofFifthRelease)...)
 	}
+	if writesFor(ninth) {
+		script = append(script, answersOf(n, ofNinthRelease)...)
+	}
 
 	compare(t, "kafka", kafkaVersions(t, member))
 	compare(t, "native-requests", nativeVersions(t, n))
@@ -131,6 +134,12 @@ var ofFifthRelease = []try{
 	{args: "put-back nowhere"},
 	{args: "acl allow panel read history:"},
 	{args: "acl remove panel read history:"},
+}
+
+// ofNinthRelease are further commands of release 0.9.
+var ofNinthRelease = []try{
+	{args: "refusals"},
+	{args: "consume t --contains one"},
 }
 
 var atTheEnd = []try{

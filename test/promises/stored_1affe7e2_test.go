@@ -9,23 +9,6 @@ import (
 	"testing"
 )
 
-// A data directory of release 0.6 opens whole, with all that the test of the third release checks.
-func TestStored_sixthReleaseOpensWhole(t *testing.T) {
-	notInShort(t)
-	if *update {
-		sixth.write(t, "^TestStored_sixthReleaseOpensWhole$", "stored")
-	}
-	opensWhole(t, sixth)
-}
-
-// A backup of release 0.6 is restored whole.
-func TestStored_backupOfTheSixthReleaseRestores(t *testing.T) {
-	if *update {
-		sixth.write(t, "^TestStored_backupOfTheSixthReleaseRestores$", "backup")
-	}
-	backupRestores(t, sixth)
-}
-
 // Release 0.6 has added chosen leaders and held backups. The choice stays, and so does the backup until its records are
 // put back.
 func TestStored_additionsOfTheSixthReleaseAreKept(t *testing.T) {

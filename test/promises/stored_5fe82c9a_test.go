@@ -15,23 +15,6 @@ import (
 	"testing"
 )
 
-// A data directory of release 0.8 opens whole, with all that the test of the third release checks.
-func TestStored_eighthReleaseOpensWhole(t *testing.T) {
-	notInShort(t)
-	if *update {
-		eighth.write(t, "^TestStored_eighthReleaseOpensWhole$", "stored")
-	}
-	opensWhole(t, eighth)
-}
-
-// A backup of release 0.8 is restored whole.
-func TestStored_backupOfTheEighthReleaseRestores(t *testing.T) {
-	if *update {
-		eighth.write(t, "^TestStored_backupOfTheEighthReleaseRestores$", "backup")
-	}
-	backupRestores(t, eighth)
-}
-
 // Release 0.8 has added the key index and the notes of what is set aside. A node may use that index or drop it, but a
 // search misses no message. The note counts until its records are put back.
 func TestStored_additionsOfTheEighthReleaseAreKept(t *testing.T) {

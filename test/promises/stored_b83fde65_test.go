@@ -31,23 +31,6 @@ const (
 	clockBehind = 3 * time.Hour
 )
 
-// A data directory of release 0.5 opens whole, with all that the test of the third release checks.
-func TestStored_fifthReleaseOpensWhole(t *testing.T) {
-	notInShort(t)
-	if *update {
-		fifth.write(t, "^TestStored_fifthReleaseOpensWhole$", "stored")
-	}
-	opensWhole(t, fifth)
-}
-
-// A backup of release 0.5 is restored whole.
-func TestStored_backupOfTheFifthReleaseRestores(t *testing.T) {
-	if *update {
-		fifth.write(t, "^TestStored_backupOfTheFifthReleaseRestores$", "backup")
-	}
-	backupRestores(t, fifth)
-}
-
 // Release 0.5 has added corrections of the clock and choices for devices. Its data directory and its backup keep both.
 // TestImage_strandedRecordsOfTheFifthReleaseArePutBack has its stranded records.
 func TestStored_additionsOfTheFifthReleaseAreKept(t *testing.T) {

@@ -17,23 +17,6 @@ import (
 	"edged/record"
 )
 
-// A data directory of the last commit of release 0.7 opens whole, with all that the test of the third release checks.
-func TestStored_lateSeventhReleaseOpensWhole(t *testing.T) {
-	notInShort(t)
-	if *update {
-		lateSeventh.write(t, "^TestStored_lateSeventhReleaseOpensWhole$", "stored")
-	}
-	opensWhole(t, lateSeventh)
-}
-
-// A backup of the last commit of release 0.7 is restored whole.
-func TestStored_backupOfTheLateSeventhReleaseRestores(t *testing.T) {
-	if *update {
-		lateSeventh.write(t, "^TestStored_backupOfTheLateSeventhReleaseRestores$", "backup")
-	}
-	backupRestores(t, lateSeventh)
-}
-
 // These directories lie beside the data directory in the additions of release 0.7.
 const (
 	backupWithReceipt    = "backup"

@@ -29,23 +29,6 @@ const (
 	summariesTimeout = 3 * time.Minute
 )
 
-// A data directory of the fourth release opens whole, with all that the test of the third release checks.
-func TestStored_fourthReleaseOpensWhole(t *testing.T) {
-	notInShort(t)
-	if *update {
-		fourth.write(t, "^TestStored_fourthReleaseOpensWhole$", "stored")
-	}
-	opensWhole(t, fourth)
-}
-
-// A backup of the fourth release is restored whole.
-func TestStored_backupOfTheFourthReleaseRestores(t *testing.T) {
-	if *update {
-		fourth.write(t, "^TestStored_backupOfTheFourthReleaseRestores$", "backup")
-	}
-	backupRestores(t, fourth)
-}
-
 // The fourth release has added lineage, queues, summaries and the ledger of authorities. Its node was killed after
 // retention had deleted all messages, so only the queue has those of a session, and only the summaries have a chart.
 // A backup of that node has the chart too. A restore sends no queued message to a session, and reports them as lost.

@@ -21,17 +21,22 @@ import (
 	"edged/transport/wire"
 )
 
-// A data directory of the second release opens whole: what TestStored_opensWhole checks, the features of that release, and
-// MQTT's state.
+// A data directory of each release since the second opens whole: what TestStored_opensWhole checks, the features of the
+// second release, MQTT's state, and transactions if the release has them.
 //
 // A session expires a week after its connection ended, so the archives have only sessions whose clients were connected
 // when the node was killed. Their week begins when the test starts the node. TestStored_mqttSessionsResume has the others.
-func TestStored_secondReleaseOpensWhole(t *testing.T) {
+func TestStored_dataOfEachReleaseOpensWhole(t *testing.T) {
 	notInShort(t)
-	if *update {
-		second.write(t, "^TestStored_secondReleaseOpensWhole$", "stored")
+	for _, release := range commitsFrom(second) {
+		t.Run(release.commit, func(t *testing.T) {
+			t.Parallel()
+			if *update {
+				release.write(t, t.Name(), "stored")
+			}
+			opensWhole(t, release)
+		})
 	}
-	opensWhole(t, second)
 }
 
 func opensWhole(t *testing.T, release *past) {

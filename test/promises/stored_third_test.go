@@ -12,21 +12,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A data directory of the third release opens whole: what the second one's test checks, and transactions.
-func TestStored_thirdReleaseOpensWhole(t *testing.T) {
-	notInShort(t)
-	if *update {
-		third.write(t, "^TestStored_thirdReleaseOpensWhole$", "stored")
+// A backup of each release since the third is restored whole, at the level of that release.
+func TestStored_backupOfEachReleaseRestores(t *testing.T) {
+	for _, release := range commitsFrom(third) {
+		t.Run(release.commit, func(t *testing.T) {
+			t.Parallel()
+			if *update {
+				release.write(t, t.Name(), "backup")
+			}
+			backupRestores(t, release)
+		})
 	}
-	opensWhole(t, third)
-}
-
-// A backup of the third release is restored whole, at the level of that release.
-func TestStored_backupOfTheThirdReleaseRestores(t *testing.T) {
-	if *update {
-		third.write(t, "^TestStored_backupOfTheThirdReleaseRestores$", "backup")
-	}
-	backupRestores(t, third)
 }
 
 func backupRestores(t *testing.T, release *past) {

@@ -19,18 +19,14 @@ func TestUpgrade_mqttClientsMoveBetweenReleases(t *testing.T) {
 		t.Skip("it builds the released commit")
 	}
 	t.Parallel()
-	for name, c := range map[string]struct {
-		release *past
-		end     func(*node)
-	}{
-		"a0b5215/stopped":  {second, (*node).stop},
-		"a0b5215/killed":   {second, (*node).kill},
-		"2ff7358f/stopped": {fourth, (*node).stop},
-		"b83fde65/stopped": {fifth, (*node).stop},
-		"1affe7e2/stopped": {sixth, (*node).stop},
-		"eff09303/stopped": {lateSeventh, (*node).stop},
-		"5fe82c9a/stopped": {eighth, (*node).stop},
-	} {
+	cases := map[string]upgradeCase{
+		second.commit + "/stopped": {second, (*node).stop},
+		second.commit + "/killed":  {second, (*node).kill},
+	}
+	for _, release := range upgradesFrom(fourth) {
+		cases[release.commit+"/stopped"] = upgradeCase{release, (*node).stop}
+	}
+	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			old, now := c.release.programs(t), programs(t)

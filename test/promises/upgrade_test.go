@@ -19,6 +19,12 @@ import (
 	"edged/transport/wire"
 )
 
+// upgradeCase is the release from which a cluster is upgraded, and the way in which its nodes end.
+type upgradeCase struct {
+	release *past
+	end     func(*node)
+}
+
 // A cluster is upgraded node by node while clients write and read: nothing is lost, doubled or out of order, no
 // client gets an error, and in the end all nodes have the same picture. One node goes back to the released
 // version on the way.
@@ -27,18 +33,14 @@ func TestUpgrade_nodeByNodeUnderLoad(t *testing.T) {
 		t.Skip("it builds the released commit")
 	}
 	t.Parallel()
-	for name, c := range map[string]struct {
-		release *past
-		end     func(*node)
-	}{
-		"116c201/stopped": {then, (*node).stop},
-		"116c201/killed":  {then, (*node).kill},
-		"2ff7358f/killed": {fourth, (*node).kill},
-		"b83fde65/killed": {fifth, (*node).kill},
-		"1affe7e2/killed": {sixth, (*node).kill},
-		"eff09303/killed": {lateSeventh, (*node).kill},
-		"5fe82c9a/killed": {eighth, (*node).kill},
-	} {
+	cases := map[string]upgradeCase{
+		then.commit + "/stopped": {then, (*node).stop},
+		then.commit + "/killed":  {then, (*node).kill},
+	}
+	for _, release := range upgradesFrom(fourth) {
+		cases[release.commit+"/killed"] = upgradeCase{release, (*node).kill}
+	}
+	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			old, now := c.release.programs(t), programs(t)

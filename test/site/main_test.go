@@ -13,10 +13,8 @@ import (
 	"go.uber.org/goleak"
 
 	"edged/internal/dev/inputs"
+	"edged/internal/dev/released"
 )
-
-// lastRelease is the commit from which stories upgrade.
-const lastRelease = "5fe82c9a"
 
 // root is the directory of the module.
 const root = "../.."
@@ -58,7 +56,7 @@ var triedPrograms = sync.OnceValues(func() (string, error) {
 })
 
 // releasedPrograms returns the directory of the edged and edgectl of the last release.
-var releasedPrograms = sync.OnceValues(func() (string, error) { return buildCommit(lastRelease) })
+var releasedPrograms = sync.OnceValues(func() (string, error) { return buildCommit(released.Last().Commit) })
 
 func buildCommit(commit string) (string, error) {
 	tree, err := os.MkdirTemp(built, "tree")
