@@ -65,6 +65,9 @@ type fakeLog struct {
 
 	apart *fakeLog // it has no link to that node, although both reach the log
 
+	// stalledTopic is a topic whose fetches get no answer for now.
+	stalledTopic string
+
 	topicsChanged func()
 }
 
@@ -286,6 +289,9 @@ func (l *fakeLog) Fetch(ctx context.Context, req logs.Request) (resp wire.FetchR
 			}
 		}
 	}
+	for l.stalledTopic == tp.Topic && !l.dead && ctx.Err() == nil {
+		l.wait(ctx, l.changed, nil, nil)
+	}
 	if err := l.travel(ctx, l.upTo(l.lag)); err != nil {
 		return wire.FetchResponse{}, err
 	}
@@ -433,13 +439,17 @@ func (l *fakeLog) heardAt(node record.NodeID, boot record.BootID) time.Time {
 	for other.boot != boot {
 		other = other.earlierBoot
 	}
+	heard := time.Now()
 	switch {
 	case other.cut:
-		return other.cutAt
+		heard = other.cutAt
 	case other.dead:
-		return other.diedAt
+		heard = other.diedAt
 	}
-	return time.Now()
+	if wasAway := heard.After(l.cutAt) && (l.cut || heard.Before(l.healedAt)); wasAway {
+		return l.cutAt
+	}
+	return heard
 }
 
 func (l *fakeLog) absence() (from, to time.Time) {

@@ -52,15 +52,15 @@ type clusterView struct {
 	unreachable func(mqttstate.Process) bool // from this node, for lostAfter
 	lost        func(mqttstate.Process) bool // as long from the nodes that this one reaches, too
 	hasConn     func(id string, o mqttstate.Owner) bool
-	// heardAt returns when this node last heard a process.
-	heardAt func(mqttstate.Process) time.Time
+	// missedSince returns since when this node knows a process to be silent.
+	missedSince func(mqttstate.Process) time.Time
 	// isOutdated reports whether a lost will is to be dropped; see lost_wills.go.
 	isOutdated func(id string, o mqttstate.Owner) bool
 }
 
 // endByLoss returns the cleanup that ends a connection whose node is lost.
 func (o *clusterView) endByLoss(of mqttstate.Owner) *cleanup {
-	return &cleanup{Update: mqttstate.Update{Owner: of, End: true, LostFor: lostFor(o.heardAt(of.Process))}}
+	return &cleanup{Update: mqttstate.Update{Owner: of, End: true, LostFor: lostFor(o.missedSince(of.Process))}}
 }
 
 // absence is a process that the leader of the state log has no connection to.
@@ -201,7 +201,7 @@ func (j *janitor) run(ctx context.Context) {
 func (j *janitor) clusterViewLocked() *clusterView {
 	cfg := &j.srv.cfg
 	o := &clusterView{self: j.srv.self, leads: cfg.Leads(StateTopic), now: time.Now(), clock: cfg.Clock(), hasConn: j.srv.hub.hasConn}
-	o.heardAt = j.srv.heardAt
+	o.missedSince = j.srv.missedSince
 	o.isOutdated = j.isOutdated
 	known := map[mqttstate.Process]bool{}
 	o.alive = func(p mqttstate.Process) bool {
@@ -318,6 +318,7 @@ func (j *janitor) startLocked(id string, c *cleanup) {
 		defer cancel()
 		if c.will.IsLost() {
 			s.hub.catchUpOn(ctx, c.will)
+			j.awaitVerdict(ctx, id, c.Owner)
 		}
 		owed, err := j.stillOwed(ctx, id, c.Owner)
 		if owed {

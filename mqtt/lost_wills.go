@@ -18,30 +18,89 @@ import (
 // retained a value on its topic since the loss began.
 //
 // For example, pi1 loses its power at 0 s. A sensor without an id retains "online" through pi2 at 3.5 s. At 8.4 s the
-// leader of the state log ends the old connection, with a LostFor of 8.4 s. Each node has seen "online" less than
-// 8.4 s ago, and drops the will.
+// leader of the state log ends the old connection, with a LostFor of 8.4 s. pi2 has received "online" less than 8.4 s
+// ago, and drops the will.
 //
-// A node compares only readings of its own monotonic clock. Any node may drop the will, because the node that would
-// publish it may have started after the value. A value and the will do not cross:
+// A node compares only readings of its own monotonic clock. A node that catches up reads old values, so the time of
+// reading alone drops no will; see willEvidence. Any node that has the evidence drops the will. A value and the will do
+// not cross:
 //
 //   - A value that arrives while the will is owed waits for the will.
 //   - The will waits for willSettleTime, in which the values that were already under way are stored.
 
 const (
 	willSettleTime = 250 * time.Millisecond
+	// willDoubtTime is how long a doubtful will waits for the node that has received the value to drop the will.
+	willDoubtTime = willTakeoverAfter
 	// maxWillWait is how long an owed will holds up the values of its topic at most.
 	maxWillWait = willTakeoverAfter + time.Second
 	// spareWillTopics is how many unused topics willTopics may hold beyond as many as are in use.
 	spareWillTopics = 64
 )
 
+// willVerdict is what a node concludes about a lost will.
+type willVerdict uint8
+
+const (
+	// willStands means that the node knows of no value since the loss.
+	willStands willVerdict = iota
+	// willDoubtful means that the node has read a value since the loss, but cannot tell the age of that value.
+	willDoubtful
+	// willOutdated means that the will is to be dropped.
+	willOutdated
+)
+
+// willEvidence is what a node knows of the values that other clients have retained on the topic of a lost will.
+type willEvidence struct {
+	// wasRead is true if this node has read a value since the loss began. The value may be much older.
+	wasRead bool
+	// wasReceived is true if a client has sent a value to this node since the loss began.
+	wasReceived bool
+	// isOwnLoss is true if the connection was on this node. What the node has missed is then as recent as the loss.
+	isOwnLoss bool
+	// hasSuccessor is true if the device has connected again, so that its new connection answers for its state.
+	hasSuccessor bool
+}
+
+func (e willEvidence) verdict() willVerdict {
+	switch {
+	case !e.wasRead: // A value that was only received may still be refused.
+		return willStands
+	case e.wasReceived, e.isOwnLoss, e.hasSuccessor:
+		return willOutdated
+	}
+	return willDoubtful
+}
+
+// sighting says which client has retained a value, and when this node saw that value.
+type sighting struct {
+	by string
+	at time.Time
+}
+
+// sightings holds the last value of a topic, and the last value of any other client.
+type sightings struct{ last, other sighting }
+
+func (s *sightings) note(by string, at time.Time) {
+	if by != s.last.by {
+		s.other = s.last
+		s.last.by = strings.Clone(by)
+	}
+	s.last.at = at
+}
+
+// lastExcept returns the last value of any client but id. The result is zero if there is no such value.
+func (s *sightings) lastExcept(id string) sighting {
+	if s.last.by == id {
+		return s.other
+	}
+	return s.last
+}
+
 // willTopic is what this node knows of the topic of some retained wills.
 type willTopic struct {
-	// lastBy is the client that has retained the last value, and lastAt is when this node saw that value.
-	lastBy string
-	lastAt time.Time
-	// otherAt is the same time for the last value of any other client.
-	otherAt time.Time
+	// read has the values of all nodes, from the log or live. received has the values that were sent to this node.
+	read, received sightings
 	// lost has the client ids whose will on this topic may be a lost will.
 	lost map[string]struct{}
 }
@@ -55,7 +114,7 @@ type willTopics struct {
 
 // watch returns the topic of a will, or nil if the will is nil or not retained.
 func (w *willTopics) watch(will *mqttstate.Will) *willTopic {
-	if will == nil || !will.Retain || strings.HasPrefix(will.Topic, mqttmsg.KafkaPrefix) {
+	if !will.SetsValue() {
 		return nil
 	}
 	if w.byName[will.Topic] == nil {
@@ -64,16 +123,26 @@ func (w *willTopics) watch(will *mqttstate.Will) *willTopic {
 	return w.byName[will.Topic]
 }
 
-// retainedSince reports whether a client other than id has retained a value on the topic of a will since a time.
-func (w *willTopics) retainedSince(will *mqttstate.Will, id string, since time.Time) bool {
-	t := w.byName[will.Topic]
-	switch {
-	case t == nil || !will.Retain || since.IsZero():
-		return false
-	case t.lastBy == id:
-		return t.otherAt.After(since)
+// noteReceived takes a message with the retain flag that a client has just sent to this node.
+func (w *willTopics) noteReceived(topic, by string) {
+	if t := w.byName[topic]; t != nil {
+		t.received.note(by, time.Now())
 	}
-	return t.lastAt.After(since)
+}
+
+// judgeWill judges the retained will of a connection whose loss began at a time. The lock is held.
+func (h *hub) judgeWill(id string, of mqttstate.Owner, will *mqttstate.Will, began time.Time) willVerdict {
+	t := h.wills.byName[will.Topic]
+	if t == nil {
+		return willStands
+	}
+	read := t.read.lastExcept(id)
+	return willEvidence{
+		wasRead:      read.at.After(began),
+		wasReceived:  t.received.lastExcept(id).at.After(began),
+		isOwnLoss:    of.Process == h.srv.self,
+		hasSuccessor: h.table.HasSuccessor(id, of, read.by),
+	}.verdict()
 }
 
 // watchWillsOf notes the wills of a session. The lock is held.
@@ -112,11 +181,7 @@ func (h *hub) sawRetained(m *mqttmsg.Message, now time.Time) {
 	if t == nil || m.IsWill || m.From == "" {
 		return
 	}
-	if m.From != t.lastBy {
-		t.otherAt = t.lastAt
-		t.lastBy = strings.Clone(m.From)
-	}
-	t.lastAt = now
+	t.read.note(m.From, now)
 	for id := range h.lostWillsOn(m.TopicName) {
 		h.srv.janitor.noteLocked(id)
 	}
@@ -135,29 +200,55 @@ func (h *hub) lostWillsOn(topic string) map[string]struct{} {
 	return t.lost
 }
 
-// lossBegan returns when the loss began that has ended a connection of a session, or zero if there was no loss.
+// lossBegan returns when the loss began that has ended a connection of a session.
 func (j *janitor) lossBegan(e *mqttstate.Entry, of mqttstate.Owner, will *mqttstate.Will) time.Time {
-	if !will.IsLost() {
-		return time.Time{}
-	}
 	endedAt, openedAt := e.SawEndAt, e.ClaimedAt
 	if of != e.Owner {
 		endedAt = e.ChangedAt
 		openedAt = time.Time{}
 	}
 	began := endedAt.Add(-time.Duration(will.LostFor) * time.Millisecond)
-	// The node that has ended the connection may have started only after the loss began.
+	// The node that has ended the connection may have started or returned only after the loss began.
 	if !j.srv.cfg.Alive(of.Node, of.Boot) {
 		began = earlierOf(began, j.srv.heardAt(of.Process))
 	}
 	return laterOf(began, openedAt)
 }
 
-// isOutdated reports whether the will of a connection is to be dropped. The hub's lock is held.
-func (j *janitor) isOutdated(id string, of mqttstate.Owner) bool {
+// verdictOn judges the will of a connection of the table. The hub's lock is held.
+func (j *janitor) verdictOn(id string, of mqttstate.Owner) willVerdict {
 	h := j.srv.hub
 	will := h.table.WillOf(id, of)
-	return will.IsLost() && h.wills.retainedSince(will, id, j.lossBegan(h.table.Session(id), of, will))
+	if !will.IsLost() {
+		return willStands
+	}
+	return h.judgeWill(id, of, will, j.lossBegan(h.table.Session(id), of, will))
+}
+
+// isOutdated reports whether the will of a connection is to be dropped. The hub's lock is held.
+func (j *janitor) isOutdated(id string, of mqttstate.Owner) bool {
+	return j.verdictOn(id, of) == willOutdated
+}
+
+// awaitVerdict waits while the will of a connection is doubtful, until the will has been owed for willDoubtTime.
+func (j *janitor) awaitVerdict(ctx context.Context, id string, of mqttstate.Owner) {
+	h := j.srv.hub
+	var owedAt time.Time
+	h.mu.Lock()
+	if e := h.table.Active[id]; e != nil {
+		owedAt = e.ChangedAt
+	}
+	h.mu.Unlock()
+	ctx, cancel := context.WithDeadline(ctx, owedAt.Add(willDoubtTime))
+	defer cancel()
+	_ = h.waitUntil(ctx, func() bool { return j.verdictOn(id, of) != willDoubtful }) // After a timeout the will stands.
+}
+
+// missedSince returns since when this server can tell the other nodes that a process is silent. While this node was
+// away, the process may have run.
+func (s *Server) missedSince(p mqttstate.Process) time.Time {
+	_, returnedAt := s.cfg.Absence()
+	return laterOf(s.heardAt(p), returnedAt)
 }
 
 // heardAt returns when this server last heard a process, or the start of this server if it has never heard the process.
@@ -221,7 +312,7 @@ func (c *conn) endsByAbsence(from, to time.Time) bool {
 	return !hasOutlived && (isSoonAfter || errors.Is(c.s.Reason, errSilent))
 }
 
-// awaitLostWills lets a retained value wait for the lost wills that are owed on its topic.
+// awaitLostWills notes the arrival of a retained value, and waits for the lost wills that are owed on its topic.
 func (c *conn) awaitLostWills(topic string) {
 	h := c.srv.hub
 	var deadline time.Time
@@ -235,6 +326,7 @@ func (c *conn) awaitLostWills(topic string) {
 		return !time.Now().Before(deadline)
 	}
 	h.mu.Lock()
+	h.wills.noteReceived(topic, c.s.ID)
 	mayPass := noneIsOwed()
 	h.mu.Unlock()
 	if mayPass || c.evicted.Load() != nil { // An evicted connection has no time to wait.
@@ -272,5 +364,5 @@ func (c *conn) hasOutdatedWill() bool {
 	h.catchUpOn(c.srv.ctx, c.will)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.wills.retainedSince(c.will, c.s.ID, lostAt)
+	return h.judgeWill(c.s.ID, c.s.Owner, c.will, lostAt) == willOutdated
 }

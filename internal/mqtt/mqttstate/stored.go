@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"edged/internal/mqtt/mqttmsg"
 	"edged/record"
@@ -69,6 +70,11 @@ type Will struct {
 	Partitions int32 `json:",omitempty"`
 	// LostFor is that of the update which has ended the connection. Only a retained will has it.
 	LostFor int64 `json:",omitempty"`
+}
+
+// SetsValue reports whether a will replaces the retained value of its topic. The will may be nil.
+func (w *Will) SetsValue() bool {
+	return w != nil && w.Retain && !strings.HasPrefix(w.Topic, mqttmsg.KafkaPrefix)
 }
 
 // IsLost reports whether a will is retained, and its connection has ended by a loss. The will may be nil.

@@ -59,6 +59,21 @@ func (t *Table) WillOf(id string, o Owner) *Will {
 	return nil
 }
 
+// HasSuccessor reports whether the device of a connection has connected again: under the same client id, or under
+// otherID. A connection of otherID counts if it is later, still open, and has a retained will on the same topic.
+func (t *Table) HasSuccessor(id string, of Owner, otherID string) bool {
+	e := t.Active[id]
+	if e == nil {
+		return false
+	}
+	if e.Owner != of {
+		return true
+	}
+	other := t.Active[otherID]
+	isLaterAndOpen := other != nil && other.Claimed > e.Claimed && !other.Ended
+	return isLaterAndOpen && e.Will.SetsValue() && other.Will.SetsValue() && other.Will.Topic == e.Will.Topic
+}
+
 // HeldBy reports whether the updates of a connection still change the session's state.
 func (s *StoredSession) HeldBy(o Owner) bool {
 	if f := s.Former; f != nil && f.Owner == o {
