@@ -16,7 +16,8 @@ import (
 // retained messages.
 //
 // The old cluster may have delivered any message of the backup afterwards. So sessions and shared subscriptions continue at
-// the ends of the logs. Messages in flight and wills are dropped.
+// the ends of the logs. Messages in flight are dropped, and so are wills that are not retained. Retained wills stay as
+// lost wills, or a device that has died since the backup would be online for ever.
 //
 // The marks stay, because records keep their offsets. So the new node finds the retained values that only a log topic
 // has, as it would after a crash; see retained_acked.go.
@@ -52,12 +53,14 @@ func (r Restoration) Run() (sessions, retained int64, err error) {
 	}
 	w := restoredLog{Restoration: r, batch: record.NewBuilder(record.None, record.MaxDecompressed)}
 	w.add(mqttstate.StateRecord{Key: mqttstate.KeyBegin})
-	for id, s := range t.CopySessions().All {
-		if s.Expiry == 0 {
+	for id, old := range t.CopySessions().All {
+		s := r.session(old)
+		if s.Expiry > 0 {
+			sessions++
+		} else if s.Will == nil && s.Former == nil {
 			continue
 		}
-		sessions++
-		mqttstate.SessionRecords(id, r.session(s), r.Enabled(record.LargeLimits) || len(s.Subs) > legacyMaxFilters, w.addPart)
+		mqttstate.SessionRecords(id, s, r.Enabled(record.LargeLimits) || len(s.Subs) > legacyMaxFilters, w.addPart)
 	}
 	for name, s := range t.Shares {
 		w.addPart(mqttstate.StateRecord{Key: mqttstate.KeyShare + name, Value: mqttstate.EncodeJSON(mqttstate.Share{Next: r.atEnds(s.Next)})})
@@ -110,7 +113,17 @@ func (r Restoration) each(use func(*client.Message)) error {
 // session returns a session without a connection and without messages. Its expiry begins again.
 func (r Restoration) session(old mqttstate.StoredSession) mqttstate.StoredSession {
 	s := mqttstate.StoredSession{Claim: old.Claim, Ended: true, EndedAround: r.Now.UnixMilli(), Claimed: old.Claimed, Changed: old.Changed}
-	s.Will, s.Clean, s.LastID = nil, false, old.LastID
+	s.Clean = false
+	s.Will = restoredWill(old.Will)
+	if f := old.Former; f != nil && f.Will.SetsValue() {
+		s.Former = &mqttstate.Former{
+			Owner: f.Owner, Principal: f.Principal, Will: restoredWill(f.Will), Ended: true, Claimed: f.Claimed,
+		}
+	}
+	if s.Expiry == 0 { // The session lasts only until its wills are published.
+		return s
+	}
+	s.LastID = old.LastID
 	for _, sub := range old.Subs {
 		s.Subs = append(s.Subs, &mqttstate.Subscription{Filter: sub.Filter, ID: sub.ID, Replayed: true})
 	}
@@ -122,6 +135,18 @@ func (r Restoration) session(old mqttstate.StoredSession) mqttstate.StoredSessio
 		s.Next = append(s.Next, mqttmsg.Checkpoint{Position: at})
 	}
 	return s
+}
+
+// restoredWill returns a retained will as a lost will, and nil for any other will.
+func restoredWill(old *mqttstate.Will) *mqttstate.Will {
+	if !old.SetsValue() {
+		return nil
+	}
+	// The new node has never heard the old node, so it counts the loss from its own start.
+	const shortestLoss = 1
+	will := *old
+	will.LostFor = shortestLoss
+	return &will
 }
 
 // atEnds returns the ends of all partitions of the topics that the positions name.

@@ -61,3 +61,20 @@ func TestRestoration_keepsSubscriptionsAndNothingToSend(t *testing.T) {
 		t.Errorf("the retained message is %+v", v)
 	}
 }
+
+func TestRestoration_keepsOnlyRetainedWillsAndAsLostWills(t *testing.T) {
+	for will, isKept := range map[*mqttstate.Will]bool{
+		{Topic: "state", Retain: true}:           true,
+		{Topic: "state", Retain: true, Delay: 9}: true,
+		{Topic: "state"}:                         false,
+		{Topic: "$kafka/t/key", Retain: true}:    false,
+	} {
+		old := mqttstate.StoredSession{Claim: mqttstate.Claim{Will: will}, Former: &mqttstate.Former{Will: will}}
+		s := Restoration{}.session(old)
+		hasBoth := s.Will.IsLost() && s.Former != nil && s.Former.Ended && s.Former.Will.IsLost()
+		hasNone := s.Will == nil && s.Former == nil
+		if hasBoth != isKept || hasNone == isKept {
+			t.Errorf("with the will %+v the session is %s", will, mqttstate.EncodeJSON(s))
+		}
+	}
+}

@@ -30,7 +30,8 @@ func (r *run) report() []string {
 			"set the clock and restore again, or running consumers may skip new records")
 	}
 	if r.sessions > 0 {
-		lines = append(lines, "MQTT sessions keep their subscriptions and get only new messages; their queued messages and wills are not sent")
+		lines = append(lines, "MQTT sessions keep their subscriptions and get only new messages; "+
+			"their queued messages are not sent, and only retained wills are published")
 	}
 	for _, paused := range pausedIn(p) {
 		lines = append(lines, paused.text())
