@@ -64,6 +64,10 @@ func (c *conn) tryLive(p *mqttsession.Publish) (done bool, err error) {
 	}
 	p.Writer, p.Live.Base = c.liveWriter, c.s.In.WrittenTo(p.Log)
 	done = c.s.Phase == mqttsession.Online
+	overtakesOwn := c.s.In.Unacked > 0
+	if done && p.Retain && overtakesOwn {
+		srv.appender.supersedeRetained(&c.publisher, p)
+	}
 	if done {
 		p.Writer.Gathered.Add(1) // before the session can end without it
 		c.s.In.RetainedLive = c.s.In.RetainedLive || p.Retain

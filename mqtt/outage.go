@@ -201,6 +201,22 @@ func (a *appender) refuseAfterHang(p *mqttsession.Publish) bool {
 	return outage != nil
 }
 
+// supersedeRetained clears the retain flag of a client's unsent messages to the topic of its newer live message. Their
+// records will follow the live message's base, so their values would otherwise count as the newer values.
+func (a *appender) supersedeRetained(client *mqttsession.Publisher, newer *mqttsession.Publish) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	q := a.queues[newer.TopicPartition]
+	if q == nil {
+		return
+	}
+	for _, p := range q.waiting {
+		if p.Writer == client && p.TopicName == newer.TopicName {
+			p.Retain = false
+		}
+	}
+}
+
 func cannotStore(outage error) error { return fmt.Errorf("messages cannot be stored now: %w", outage) }
 
 // outageRefusal gives an outage the reason code with which PUBACK, PUBREC or SUBACK refuses a packet.
