@@ -23,7 +23,7 @@ func (r fixedRoute) failed(_ context.Context, _ string, err error) retryAction {
 // Groups lists the consumer groups of the whole cluster by name. Each node knows those that it
 // coordinates, so all that live are asked.
 func (a Admin) Groups(ctx context.Context) ([]wire.GroupListing, error) {
-	all, err := listAtLiveNodes(ctx, a.c, a.groupsOn)
+	all, err := listAtLiveNodes(ctx, a.c, mayCoordinate, a.groupsOn)
 	if err != nil {
 		return nil, err
 	}

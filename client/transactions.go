@@ -63,7 +63,7 @@ func (a Admin) AbortTransaction(ctx context.Context, id string) error {
 
 // OpenTransactions lists the transactions that are open in the partitions of all live nodes, sorted.
 func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, error) {
-	all, err := listAtLiveNodes(ctx, a.c, a.openTransactionsOn)
+	all, err := listAtLiveNodes(ctx, a.c, mayLead, a.openTransactionsOn)
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,11 @@ func groupCommand() *cli.Command {
 
 func groupList(c *cli.Context) error {
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		groups, err := cl.Groups(ctx)
+		md, err := cl.Metadata(ctx, []string{}) // The first contact may take the whole timeout.
+		if err != nil {
+			return err
+		}
+		groups, err := listBriefly(ctx, cl.Groups)
 		if err != nil {
 			return err
 		}
@@ -36,7 +40,7 @@ func groupList(c *cli.Context) error {
 		if c.Bool("json") {
 			return errors.Join(printJSON(c.App.Writer, append([]wire.GroupListing{}, groups...)), missing)
 		}
-		names := askNames(ctx, cl)
+		names := namesOf(md.Nodes)
 		t := newTable("GROUP", "STATE", "MEMBERS", "TYPE", "COORDINATOR")
 		for _, g := range groups {
 			t.row(g.Group, g.State, g.Members, groupType(g), names.of(g.Coordinator))

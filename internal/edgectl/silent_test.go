@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"edged/internal/dev/testrun"
 	"edged/record"
@@ -15,8 +16,8 @@ import (
 type troubledBroker struct {
 	*fakeBroker
 	wire.Groups
-	// aliveFor is the number of further responses with metadata that show pi2 as alive.
-	aliveFor atomic.Int32
+	// seemsAlive is true until the cluster has declared pi2 away.
+	seemsAlive atomic.Bool
 	// refusesCommits makes commits fail as they do without a majority.
 	refusesCommits atomic.Bool
 }
@@ -35,7 +36,7 @@ func serveTroubled(t *testing.T) (b *troubledBroker, nodeOption string) {
 
 func (b *troubledBroker) Metadata(ctx context.Context, names []string) (wire.Metadata, error) {
 	md, err := b.fakeBroker.Metadata(ctx, names)
-	silent := wire.Node{ID: deadNode, Name: "pi2", Native: "127.0.0.1:1", Alive: b.aliveFor.Add(-1) >= 0}
+	silent := wire.Node{ID: deadNode, Name: "pi2", Native: "127.0.0.1:1", Alive: b.seemsAlive.Load()}
 	md.Nodes = []wire.Node{md.Nodes[0], silent}
 	for _, t := range md.Topics {
 		if t.Name == "lonely" && t.Err == nil {
@@ -77,28 +78,41 @@ func (b *troubledBroker) CommitGroup(context.Context, wire.CommitGroupRequest) e
 func TestListings_goOnWithoutASilentNode(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
 	t.Parallel()
-	const named, forEver = "node pi2 does not answer", 1 << 30
+	const named = "node pi2 does not answer"
 	for name, test := range map[string]struct {
-		aliveFor int32
-		line     string
-		code     int
-		want     string
+		seemsAlive bool
+		line       string
+		code       int
+		want       string
 	}{
-		"upstream, dead":    {0, "upstream", 0, named},
-		"upstream, frozen":  {forEver, "upstream --json", 0, named},
-		"test, dead":        {0, "upstream test", 0, named},
-		"test, frozen":      {forEver, "upstream test", exitFailed, "pi2"},
-		"node list, frozen": {forEver, "node list", 0, named},
-		"group list, dying": {2, "group list", 0, "readers"},
+		"upstream, dead":     {false, "upstream", 0, named},
+		"upstream, frozen":   {true, "upstream --json", 0, named},
+		"test, dead":         {false, "upstream test", 0, named},
+		"test, frozen":       {true, "upstream test", exitFailed, "pi2"},
+		"node list, frozen":  {true, "node list", 0, named},
+		"group list, frozen": {true, "group list", 0, "readers"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, at := serveTroubled(t)
 			mustRun(t, "", "topic create t --config upstream=x"+at)
 			mustRun(t, "v\n", "produce t"+at)
-			b.aliveFor.Store(test.aliveFor)
+			b.seemsAlive.Store(test.seemsAlive)
 			wantExit(t, test.line+at, test.code, test.want)
 		})
+	}
+}
+
+func TestGroupList_namesASilentNodeThatMayHaveGroups(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
+	t.Parallel()
+	b, at := serveTroubled(t)
+	b.seemsAlive.Store(true)
+	mustRun(t, "", "topic create "+groupsTopic+at)
+	began := time.Now()
+	wantExit(t, "group list --timeout 12s"+at, exitUnreachable, "node pi2")
+	if took := time.Since(began); took >= 12*time.Second {
+		t.Errorf("the command took %v, which is all of its time", took)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"edged/client"
@@ -114,13 +115,19 @@ func status(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+		// Each of these questions waits for a silent node, so they are asked together.
+		var unfinished *upgrade.State
+		var backedUp *lastbackup.State
+		var asked sync.WaitGroup
+		asked.Go(func() { unfinished = unfinishedUpgrade(ctx, cl) })
+		asked.Go(func() { backedUp = lastBackup(ctx, cl, md.Nodes) })
 		described := describeAll(ctx, cl, md.Nodes)
+		asked.Wait()
 		facts := statusFacts(st, md, described)
 		facts.Answers[node.ID] = judge.Answer{Description: node}
 		st.Pair = facts.CheckedPair()
 		found := judge.Troubles(judge.Cluster(facts))
 		disks := diskProblems(described)
-		unfinished, backedUp := unfinishedUpgrade(ctx, cl), lastBackup(ctx, cl, md.Nodes)
 		reaches, dead := keep.Lines(ctx, cl), deadDevices(ctx, cl)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, statusReport{st, node.ID, node.DataBytes, node.DiskFree, node.Device,

@@ -36,6 +36,9 @@ func transactionCommand() *cli.Command {
 
 func withTransactions(c *cli.Context, fn func(context.Context, client.Admin) error) error {
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
+		if _, err := cl.Metadata(ctx, []string{}); err != nil { // The first contact may take the whole timeout.
+			return err
+		}
 		err := fn(ctx, cl)
 		if errors.Is(err, record.ErrUnsupported) {
 			return fmt.Errorf("transactions need a newer version of edged on every node: %w", err)
@@ -61,7 +64,7 @@ type transactionSource interface {
 // a partition opens it until after that has ended it. So one that is open both times, and unknown in between, hangs.
 // With an error the report has the ids that are known, and nothing that hangs.
 func reportTransactions(ctx context.Context, cl transactionSource) (transactionReport, error) {
-	before, openErr := cl.OpenTransactions(ctx)
+	before, openErr := listBriefly(ctx, cl.OpenTransactions)
 	all, err := cl.Transactions(ctx)
 	r := transactionReport{append([]wire.Transaction{}, all...), []wire.OpenTransaction{}}
 	if err = cmp.Or(err, openErr); err != nil {
@@ -84,7 +87,7 @@ func reportTransactions(ctx context.Context, cl transactionSource) (transactionR
 	if len(before) == 0 {
 		return r, nil
 	}
-	after, err := cl.OpenTransactions(ctx)
+	after, err := listBriefly(ctx, cl.OpenTransactions)
 	for _, o := range after {
 		if slices.Contains(before, o) {
 			r.Hanging = append(r.Hanging, o)
