@@ -11,9 +11,11 @@ import (
 
 	"edged/internal/access/refusals"
 	"edged/internal/admin"
+	"edged/internal/base/fanout"
 	"edged/internal/base/keyfile"
 	"edged/internal/rpc"
 	"edged/login"
+	"edged/metadata"
 	"edged/transport/secure"
 )
 
@@ -77,4 +79,13 @@ func countFailedTLS(desk *login.Desk, protocol refusals.Protocol, nc net.Conn, e
 func hasLeftHandshake(err error) bool {
 	isGone := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 	return isGone || strings.HasSuffix(err.Error(), "bad record MAC")
+}
+
+// askOthers sends the call of a listing to all other registered nodes at once.
+func askOthers[V any](ctx context.Context, n *Node, call rpc.Call[rpc.Nothing, V]) []fanout.Answer[*metadata.Node, V] {
+	isSelf := func(node *metadata.Node) bool { return node.ID == n.view.Self() }
+	others := slices.DeleteFunc(slices.Clone(n.view.Picture().NodesSorted()), isSelf)
+	return fanout.Ask(ctx, callTimeout, others, func(ctx context.Context, node *metadata.Node) (V, error) {
+		return call.Send(ctx, n.peers, node.ID, rpc.Nothing{})
+	})
 }
