@@ -16,6 +16,12 @@ screenshot: ## renew the README's picture of the leaders, from three real nodes 
 interop-clients: ## install what make interop needs, and no more
 	cd test/interop && go vet ./... && INSTALL=1 JUDGES="$(JUDGES)" $(TEST) -count=1 -timeout 30m -run 'TestInstall$$' .
 
+# The troubles wait most of the time. EDGED_TEST_BIN names a folder with another edged and edgectl.
+TROUBLES_AT_ONCE ?= 3
+.PHONY: interop-troubles
+interop-troubles: ## run real clients through passing troubles, and print a table (TROUBLE="power cut" for some; root)
+	cd test/interop && TROUBLE="$(TROUBLE)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel $(TROUBLES_AT_ONCE) -timeout 45m -run '^TestTroubles' -v .
+
 SUITES ?= kgo kafka-go sarama librdkafka
 .PHONY: interop-suites
 interop-suites: ## run the test suites of Kafka clients against edged (SUITES="kgo sarama", ONLY=transactions; root)

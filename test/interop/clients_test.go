@@ -40,6 +40,8 @@ type testedClient struct {
 	ungrouped bool
 	// reauthenticates means that it signs in again on an open connection.
 	reauthenticates bool
+	// translate turns a line of a program without a driver into the lines of package driver. It is nil for a driver.
+	translate func(line string) []string
 
 	argv    []string
 	dir     string

@@ -69,7 +69,7 @@ func (j *testedClient) run(t *testing.T, args ...string) *program {
 		t.Fatal(err)
 	}
 	go func() {
-		p.read(stdout)
+		p.read(stdout, j.translate)
 		p.err = p.cmd.Wait()
 		close(p.ended)
 	}()
@@ -92,11 +92,17 @@ func (s *lockedStderr) Write(b []byte) (int, error) {
 	return s.stderr.Write(b)
 }
 
-func (p *program) read(stdout io.Reader) {
+func (p *program) read(stdout io.Reader, translate func(string) []string) {
 	in := bufio.NewScanner(stdout)
 	in.Buffer(nil, 2<<20)
 	for in.Scan() {
-		p.line(in.Text())
+		if translate == nil {
+			p.line(in.Text())
+			continue
+		}
+		for _, text := range translate(in.Text()) {
+			p.line(text)
+		}
 	}
 }
 
@@ -170,11 +176,30 @@ func (p *program) finish() {
 // alive fails the test if the program has ended.
 func (p *program) alive() {
 	p.t.Helper()
+	if p.hasEnded() {
+		p.t.Fatalf("%s has ended with %v:\n%s", p.what, p.err, tail(p.stderr.String()))
+	}
+}
+
+func (p *program) hasEnded() bool {
 	select {
 	case <-p.ended:
-		p.t.Fatalf("%s has ended with %v:\n%s", p.what, p.err, tail(p.stderr.String()))
+		return true
 	default:
+		return false
 	}
+}
+
+// timesSaid counts how often the program has written a line that package driver does not know.
+func (p *program) timesSaid(line string) (times int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, text := range p.said {
+		if text == line {
+			times++
+		}
+	}
+	return times
 }
 
 // consumed adds up how often each record has arrived at any of the consumers.

@@ -36,6 +36,9 @@ var built = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	bin := filepath.Join(dir, "bin") + "/"
+	if ownRow != "" { // runRow has built the programs.
+		return bin, nil
+	}
 	if err := goBuild(".", "-o", bin, "./kgo", "./kcat", "./sarama", "./kafka-go"); err != nil {
 		return "", err
 	}
@@ -212,6 +215,18 @@ func inPython(t *testing.T, j *testedClient) {
 		return run(dir, "venv/bin/pip", "install", "-q", "--disable-pip-version-check", "--only-binary", ":all:", "-r", "requirements.txt")
 	})
 	j.argv = []string{filepath.Join(j.dir, "venv", "bin", "python"), "driver.py"}
+}
+
+// installClients installs Kafka and MQTT clients, and returns them by name.
+func installClients(t *testing.T, names ...string) map[string]testedClient {
+	all := slices.Concat(kafkaClients, mqttClients)
+	installed := map[string]testedClient{}
+	for _, name := range names {
+		j := *all[slices.IndexFunc(all, func(j *testedClient) bool { return j.name == name })]
+		j.install(t, &j)
+		installed[name] = j
+	}
+	return installed
 }
 
 // TestInstall only installs the chosen clients: CI does so while other tests run.

@@ -3,17 +3,13 @@
 package interop
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -134,8 +130,8 @@ func (f failure) isChosen() bool {
 // TestFindsLeader measures for how long clients with their default settings pause when a node fails, and counts every
 // record. It prints the tables of docs/reference/not-the-leader.md. FAILURE selects rows by a part of their names.
 func TestFindsLeader(t *testing.T) {
-	if name := os.Getenv("INTEROP_FAILURE"); name != "" {
-		failures[slices.IndexFunc(failures, func(f failure) bool { return f.name == name })].run(t)
+	if ownRow != "" {
+		failures[slices.IndexFunc(failures, func(f failure) bool { return f.name == ownRow })].run(t)
 		return
 	}
 	if !chosen("java") {
@@ -165,7 +161,11 @@ func TestFindsLeader(t *testing.T) {
 		}
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			reports[i] = f.runAlone(t)
+			out := runRow(t, f.name)
+			reports[i] = linesAfter(tableLine, out)
+			for _, counts := range linesAfter(countLine, out) {
+				t.Log(counts)
+			}
 		})
 	}
 }
@@ -185,32 +185,6 @@ func printTables(reports [][]string) {
 		separator := strings.Repeat("|---", strings.Count(heading, "|")-1) + "|"
 		fmt.Printf("\n%s\n%s\n%s", heading, separator, rows[heading])
 	}
-}
-
-// runAlone runs the row in a process with a network of its own, and returns its report.
-func (f failure) runAlone(t *testing.T) (lines []string) {
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(self, "-test.run", "^TestFindsLeader$", "-test.v", "-test.timeout", "10m")
-	cmd.Env = append(os.Environ(), "INTEROP_ALONE=1", "INTEROP_FAILURE="+f.name)
-	const ownNamespaces = unix.CLONE_NEWNET | unix.CLONE_NEWNS
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: ownNamespaces, Pdeathsig: syscall.SIGKILL}
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Errorf("%v:\n%s", err, out)
-	}
-	for line := range bytes.Lines(out) {
-		text := strings.TrimSpace(string(line))
-		if report, ok := strings.CutPrefix(text, tableLine); ok {
-			lines = append(lines, report)
-		}
-		if counts, ok := strings.CutPrefix(text, countLine); ok {
-			t.Log(counts)
-		}
-	}
-	return lines
 }
 
 // run restarts each node under all clients. Then it lets one node fail, and brings that node back.

@@ -66,13 +66,7 @@ func (c *column) keyPrefix() string {
 // installWriters returns the Kafka clients that write to a site, by name. Even the check of a client that is installed
 // can take a second, so that check must not run while pauses are measured.
 func installWriters(t *testing.T) map[string]testedClient {
-	installed := map[string]testedClient{}
-	for _, name := range []string{"confluent", "java", "kgo"} {
-		j := *kafkaClients[slices.IndexFunc(kafkaClients, func(j *testedClient) bool { return j.name == name })]
-		j.install(t, &j)
-		installed[name] = j
-	}
-	return installed
+	return installClients(t, "confluent", "java", "kgo")
 }
 
 // idempotence is the setting with which librdkafka stores each record once.

@@ -1,0 +1,153 @@
+//go:build linux && (amd64 || arm64)
+
+package interop
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"edged/internal/dev/card"
+)
+
+// cellLine begins the lines by which a trouble's process reports a client's name and result.
+const cellLine = "CELL "
+
+// trouble is something that happens to a site, and passes.
+type trouble struct {
+	name  string
+	nodes int
+	// happen returns when the cause of the trouble is gone. The nodes may still be starting then.
+	happen func(*troubledSite)
+	// isPlanned is true if the nodes are asked to stop. Then no reading with QoS 2 may be stored twice.
+	isPlanned bool
+	// stopsWrites is true if no node takes writes for a while, so that a client may reach its own timeout.
+	stopsWrites bool
+	// failsReadings is true if the trouble refuses writes, or lasts so long that clients give readings up.
+	failsReadings bool
+	// isInShortRun is true for the trouble that CI runs.
+	isInShortRun bool
+}
+
+// troubles begins with the long troubles, so that the short troubles run beside them.
+var troubles = []trouble{
+	{name: "switch off", nodes: 3, happen: (*troubledSite).switchOff, stopsWrites: true, failsReadings: true},
+	{name: "no majority", nodes: 3, happen: (*troubledSite).separateNodes, stopsWrites: true, failsReadings: true},
+	{name: "power cut", nodes: 3, happen: (*troubledSite).cutPower, stopsWrites: true, failsReadings: true},
+	{name: "full card, single", nodes: 1, happen: (*troubledSite).fillCard, stopsWrites: true, failsReadings: true},
+	{name: "full card, 1 of 3", nodes: 3, happen: (*troubledSite).fillCard, failsReadings: true},
+	{name: "hung card, single", nodes: 1, happen: (*troubledSite).hangCard, stopsWrites: true},
+	{name: "hung card, 1 of 3", nodes: 3, happen: (*troubledSite).hangCard},
+	{name: "restart, single", nodes: 1, happen: (*troubledSite).restartEach, isPlanned: true, stopsWrites: true,
+		isInShortRun: true},
+	{name: "restart, 3 in turn", nodes: 3, happen: (*troubledSite).restartEach, isPlanned: true},
+}
+
+func (tr trouble) isChosen() bool {
+	if part := os.Getenv("TROUBLE"); part != "" {
+		return strings.Contains(tr.name, part)
+	}
+	return !short || tr.isInShortRun
+}
+
+// TestTroubles_everyClientGoesOn runs real clients through each trouble, all at once and with their default settings.
+// Nobody restarts a client. Afterwards each client has to send and receive again, and all that it saw acknowledged has
+// to be stored. The test prints one table. TROUBLE selects troubles by a part of their names.
+func TestTroubles_everyClientGoesOn(t *testing.T) {
+	if ownRow != "" {
+		troubles[slices.IndexFunc(troubles, func(tr trouble) bool { return tr.name == ownRow })].run(t)
+		return
+	}
+	if !chosen("paho") || !chosen("java") {
+		t.Skip("not chosen")
+	}
+	if err := card.Available(); err != nil {
+		t.Skipf("NOT RUN: %v", err)
+	}
+	if !slices.ContainsFunc(troubles, trouble.isChosen) {
+		t.Fatalf("no trouble has %q in its name", os.Getenv("TROUBLE"))
+	}
+	for program, pkg := range map[string]string{"ip": "iproute2", mosquittoPub: "mosquitto-clients"} {
+		if _, err := exec.LookPath(program); err != nil {
+			apt(t, pkg)
+		}
+	}
+	installClients(t, meterLibraries...)
+
+	selected := slices.DeleteFunc(slices.Clone(troubles), func(tr trouble) bool { return !tr.isChosen() })
+	reports := make([][]string, len(selected))
+	t.Cleanup(func() { printTroubles(selected, reports) })
+	for i, tr := range selected {
+		t.Run(tr.name, func(t *testing.T) {
+			t.Parallel()
+			reports[i] = linesAfter(cellLine, runRow(t, tr.name))
+		})
+	}
+}
+
+// run lets the trouble happen to a new site, and reports a cell for each client.
+func (tr trouble) run(t *testing.T) {
+	s := startTroubledSite(t, tr.nodes)
+	s.awaitMeters(false)
+	for _, m := range s.meters {
+		if len(m.faults) > 0 {
+			t.Fatalf("before the trouble, %s: %s", m.name, m.faults)
+		}
+	}
+
+	t.Logf("the trouble begins at reading %d", s.taken.Load())
+	tr.happen(s)
+	t.Logf("the trouble has passed at reading %d", s.taken.Load())
+	waited := s.awaitMeters(tr.stopsWrites)
+	for _, n := range s.c.nodes {
+		n.awaitReady(t)
+	}
+	// A node that has recovered ends its provisional connections, and their clients have to go on once more.
+	s.pass(aftermathLasts)
+	s.awaitMeters(tr.stopsWrites)
+
+	// An answer that comes while the logs are read must not count.
+	answered := map[*meter]meterAnswers{}
+	for _, m := range s.meters {
+		answered[m] = m.finalAnswers()
+	}
+	logs := map[string]storedTopic{readingTopic: s.c.read(readingTopic), mqttLog: s.c.read(mqttLog)}
+	for _, m := range s.meters {
+		m.checkStored(tr, answered[m], logs[m.topic])
+		fmt.Printf("%s%s|%s\n", cellLine, m.name, m.cell(waited[m]))
+		if len(m.faults) > 0 {
+			t.Errorf("%s (%s): %s", m.name, m.prefix, strings.Join(m.faults, ", "))
+		}
+	}
+}
+
+// printTroubles prints a line for each client, with a column for each trouble.
+func printTroubles(selected []trouble, reports [][]string) {
+	var clients []string
+	cells := map[string][]string{}
+	heading := "| client |"
+	for i, tr := range selected {
+		heading += " " + tr.name + " |"
+		for _, line := range reports[i] {
+			name, cell, _ := strings.Cut(line, "|")
+			if cells[name] == nil {
+				clients = append(clients, name)
+				cells[name] = make([]string, len(selected))
+			}
+			cells[name][i] = cell
+		}
+	}
+	fmt.Println("\nSeconds from the end of a trouble until a client has sent and received a new reading:")
+	fmt.Printf("\n%s\n%s|\n", heading, strings.Repeat("|---", len(selected)+1))
+	for _, name := range clients {
+		line := "| " + name + " |"
+		for _, cell := range cells[name] {
+			line += " " + cmp.Or(cell, "FAILED: no result") + " |"
+		}
+		fmt.Println(line)
+	}
+}
