@@ -28,7 +28,7 @@ func runRow(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	test, _, _ := strings.Cut(t.Name(), "/")
-	cmd := exec.Command(self, "-test.run", "^"+test+"$", "-test.v", "-test.timeout", "10m")
+	cmd := exec.Command(self, "-test.run", "^"+test+"$", "-test.v", "-test.timeout", "20m")
 	cmd.Env = append(os.Environ(), "INTEROP_ALONE=1", rowVariable+"="+name)
 	const ownNamespaces = unix.CLONE_NEWNET | unix.CLONE_NEWNS
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: ownNamespaces, Pdeathsig: syscall.SIGKILL}

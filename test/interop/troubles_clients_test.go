@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -78,6 +79,13 @@ func (s *troubledSite) startScripts(library string, j testedClient, script strin
 		m := s.addMQTTMeter(library, v)
 		m.sender = j.run(s.t, s.c.nodes[0].ip, m.prefix, v.version, v.session, v.qos)
 		m.receiver = m.sender
+		// Interpreters that start all at once would starve the nodes of the other troubles.
+		eventually(s.t, m.name+" connects", func() error {
+			if m.sender.timesSaid(connectedLine) == 0 {
+				return errors.New("no CONNACK has accepted the client")
+			}
+			return nil
+		})
 	}
 }
 
@@ -99,7 +107,9 @@ func (s *troubledSite) startMosquittoTools() {
 			return append(line, more...)
 		}
 		m.receiver = s.runTool(nil, command(mosquittoSub, "-F", "rec -1 -1 %p")...)
-		m.sender = s.runTool(m.translateMosquittoPub, command(mosquittoPub, "-l", "-d")...)
+		// A mosquitto_pub that has given up spins, which must not slow the other clients.
+		publish := append([]string{"nice"}, command(mosquittoPub, "-l", "-d")...)
+		m.sender = s.runTool(m.translateMosquittoPub, publish...)
 	}
 }
 

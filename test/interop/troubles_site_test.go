@@ -20,7 +20,7 @@ import (
 
 const (
 	// meterEvery is the time between two readings of a meter.
-	meterEvery = 500 * time.Millisecond
+	meterEvery = time.Second
 	// meterPartitions lets each of three nodes lead a partition.
 	meterPartitions = 3
 	// recoversWithin is Paho's longest backoff, and time to send the readings that have waited.
@@ -42,7 +42,16 @@ type troubledSite struct {
 	taken atomic.Int64
 }
 
+// startTroubledSite returns when all meters send and receive.
 func startTroubledSite(t *testing.T, nodes int) *troubledSite {
+	// The start of the clients takes most of a site's CPU time, so the sites start in turn.
+	dir, err := cache()
+	if err != nil {
+		t.Fatal(err)
+	}
+	unlock := lockFile(t, filepath.Join(dir, "troubles.lock"))
+	defer unlock()
+
 	s := &troubledSite{t: t, cards: map[*node]*card.Card{}}
 	s.c = startNodes(t, nodes, func(i int, n *node) {
 		plugIn(t, i, n)
@@ -50,13 +59,19 @@ func startTroubledSite(t *testing.T, nodes int) *troubledSite {
 		s.insertCard(n)
 	})
 	const defaultReplicas = -1
-	_, err := s.c.adm.CreateTopic(t.Context(), meterPartitions, defaultReplicas, nil, readingTopic)
+	_, err = s.c.adm.CreateTopic(t.Context(), meterPartitions, defaultReplicas, nil, readingTopic)
 	s.must(err)
 	s.c.awaitLed(readingTopic)
 	s.startMeters()
 	var feeder sync.WaitGroup
 	feeder.Go(s.takeReadings)
 	t.Cleanup(feeder.Wait)
+	s.awaitMeters(false)
+	for _, m := range s.meters {
+		if len(m.faults) > 0 {
+			t.Fatalf("before the trouble, %s: %s", m.name, m.faults)
+		}
+	}
 	return s
 }
 

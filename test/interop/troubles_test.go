@@ -92,13 +92,6 @@ func TestTroubles_everyClientGoesOn(t *testing.T) {
 // run lets the trouble happen to a new site, and reports a cell for each client.
 func (tr trouble) run(t *testing.T) {
 	s := startTroubledSite(t, tr.nodes)
-	s.awaitMeters(false)
-	for _, m := range s.meters {
-		if len(m.faults) > 0 {
-			t.Fatalf("before the trouble, %s: %s", m.name, m.faults)
-		}
-	}
-
 	t.Logf("the trouble begins at reading %d", s.taken.Load())
 	tr.happen(s)
 	t.Logf("the trouble has passed at reading %d", s.taken.Load())

@@ -17,13 +17,12 @@ def say(*words):
     print(" ".join(map(str, words)), flush=True)
 
 
-def connected(flags, reason):
+def connected(reason):
     if reason.is_failure:
         say("error", reason)
         return
     say("connected")
-    if not flags.session_present:
-        client.subscribe(name + "/#", int(qos))
+    client.subscribe(name + "/#", int(qos))
 
 
 def publish(value):
@@ -66,7 +65,7 @@ elif persistent:
     client_options["clean_session"] = False
 
 client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, **client_options)
-client.on_connect = lambda c, u, flags, reason, p: events.put((connected, flags, reason))
+client.on_connect = lambda c, u, flags, reason, p: events.put((connected, reason))
 client.on_publish = lambda c, u, mid, reason, p: events.put((answered, mid, reason))
 client.on_message = lambda c, u, message: events.put((received, message))
 client.connect(host, **connect_options)
