@@ -11,6 +11,10 @@ import (
 	"time"
 )
 
+// droppedByMQTTJS is the error with which MQTT.js gives up new messages, if a connection closes while the client repeats
+// older messages.
+const droppedByMQTTJS = "Connection closed"
+
 // meter is a client that sends numbered readings and receives them again. It is a line of the table of troubles.
 type meter struct {
 	name string
@@ -150,7 +154,8 @@ func (m *meter) checkStored(tr trouble, answers meterAnswers, log storedTopic) {
 	m.count(len(v.lost), "lost", true)
 	m.count(v.twice, "twice", m.isIdempotent || (m.hasQoS2 && tr.isPlanned))
 	m.count(v.disordered, "out of order", m.isIdempotent)
-	m.count(len(answers.failed), "given up", !tr.failsReadings)
+	isNodesDoing := func(failure string) bool { return !strings.HasSuffix(failure, droppedByMQTTJS) }
+	m.count(len(answers.failed), "given up", !tr.failsReadings && slices.ContainsFunc(answers.failed, isNodesDoing))
 	if len(m.faults) > 0 {
 		m.sender.t.Logf("%s: lost %q, given up %q", m.name, v.lost, answers.failed)
 	}
