@@ -126,7 +126,7 @@ func newFleet(t *testing.T, size int, nodes []string) *fleet {
 			}
 		})
 		m.link = &flakyLink{nodes: nodes, v5: m.v5, ledger: newLedger(), trace: bufio.NewWriter(trace)}
-		m.link.hideRefusals = kind == mosquittoSub || kind == mosquittoPub
+		m.link.hideDisconnects = kind == mosquittoSub || kind == mosquittoPub
 		if kind == mosquittoSub {
 			m.link.ledger.mosquitto = newMosquittoFaults()
 		}

@@ -123,10 +123,10 @@ type flakyLink struct {
 	ln    net.Listener
 	nodes []string
 	v5    bool
-	// hideRefusals closes the connection in place of a refusing CONNACK or a DISCONNECT. Mosquitto's tools exit on
-	// those, and their half of the session is in memory.
-	hideRefusals bool
-	running      sync.WaitGroup
+	// hideDisconnects closes the connection in place of a node's DISCONNECT, which a takeover still sends. Mosquitto's
+	// tools exit on that packet, and their half of the session is in memory.
+	hideDisconnects bool
+	running         sync.WaitGroup
 
 	mu      sync.Mutex
 	ledger  *ledger
@@ -246,10 +246,10 @@ func (l *flakyLink) pass(c *proxied, p wirePacket, to *net.TCPConn, toNode bool)
 	if !toNode {
 		l.ledger.nodeSent(c.wire, p)
 	}
-	refusal := !toNode && (p.kind == typeDisconnect || p.kind == typeConnack && p.code != 0)
+	nodeDisconnects := !toNode && p.kind == typeDisconnect
 	switch d := l.pending; {
 	case c.dropped:
-	case refusal && l.hideRefusals:
+	case nodeDisconnects && l.hideDisconnects:
 		l.sever(c, dropClose)
 	case d == nil || d.toNode != toNode:
 	case d.after >= len(p.raw):

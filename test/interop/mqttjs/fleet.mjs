@@ -13,7 +13,6 @@ function connect(clientId, address, version, qos, keepalive, status, filterQoS, 
     keepalive: Number(keepalive),
     connectTimeout: 1000 * Number(keepalive),
     reconnectPeriod: 20 + Math.floor(Math.random() * 400),
-    reconnectOnConnackError: true,
     resubscribe: false, // the session has to keep the filters
     properties: version === '5' ? { sessionExpiryInterval: 86400 } : undefined,
     will: { topic: status, payload: 'offline', ...options },
