@@ -225,6 +225,7 @@ func (s *troubledSite) fillCard() {
 // client has to keep its connection and its QoS 0.
 func (s *troubledSite) checkRefusedClientsStay() {
 	const watched, arrivesWithin = 10 * time.Second, 5 * time.Second
+	errNoRefusal := errors.New("got no refusal")
 	connections := map[*meter]int{}
 	deadline := time.Now().Add(waitTimeout)
 	for _, m := range s.meters {
@@ -233,12 +234,12 @@ func (s *troubledSite) checkRefusedClientsStay() {
 		}
 		err := await(time.Until(deadline), func() error {
 			if len(m.answers().failed) == 0 && !m.sender.hasEnded() {
-				return errors.New("got no refusal")
+				return errNoRefusal
 			}
 			return nil
 		})
 		if err != nil {
-			m.fault(err.Error())
+			m.fault(errNoRefusal.Error())
 			continue
 		}
 		connections[m] = m.sender.timesSaid(connectedLine)

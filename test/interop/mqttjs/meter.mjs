@@ -10,7 +10,10 @@ if (version === '5') {
   if (persistent) options.properties = { sessionExpiryInterval: 86400 }
 }
 const client = mqtt.connect(`mqtt://${host}`, options)
-client.on('connect', () => console.log('connected'))
+// The event 'connect' comes too late: it waits for the answers to all messages that the client repeats.
+client.on('packetreceive', ({ cmd, reasonCode, returnCode }) => {
+  if (cmd === 'connack' && !reasonCode && !returnCode) console.log('connected')
+})
 client.on('error', (err) => console.log(`error ${err.message}`))
 client.on('message', (topic, payload) => console.log(topic === name ? `rec -1 -1 ${payload}` : `${payload}`))
 client.subscribe(`${name}/#`, { qos: Number(qos) }) // The client renews its subscriptions by itself.
