@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// droppedByMQTTJS is the error with which MQTT.js gives up new messages, if a connection closes while the client repeats
-// older messages.
+// droppedByMQTTJS is the error with which MQTT.js gives up new messages, if a connection closes while the client
+// repeats older messages.
 const droppedByMQTTJS = "Connection closed"
 
 // meter is a client that sends numbered readings and receives them again. It is a line of the table of troubles.

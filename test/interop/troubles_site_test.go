@@ -31,8 +31,8 @@ const (
 )
 
 // troubledSite is nodes with a slow card and a network namespace each, and the meters that write to them. The MQTT
-// clients know only the first node, and the other clients know all nodes. Until the end of the test, one goroutine hands
-// readings to the meters.
+// clients know only the first node, and the other clients know all nodes. Until the end of the test, one goroutine
+// hands readings to the meters.
 type troubledSite struct {
 	t      *testing.T
 	c      *cluster
