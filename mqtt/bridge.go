@@ -249,6 +249,9 @@ func (s *Server) publishRun(ctx context.Context, run []*mqttsession.Publish) (du
 		p.Writer, results[p] = writer, make(chan error, 1)
 		if p.Retain {
 			s.reserveOrClear(p, mqttstate.Principal{})
+			s.hub.mu.Lock()
+			s.hub.wills.noteReceived(p.TopicName, p.From) // The device may have moved to the remote broker.
+			s.hub.mu.Unlock()
 		}
 	}
 	s.appender.addAll(run)

@@ -45,6 +45,7 @@ func addressHold(c *cli.Context) error {
 			return gate.admit(node)
 		}
 	}
+	needsTimeToFinish.Store(true) // The clients leave the address, and then keepalived stops.
 	return addrholder.Run(c.Context, cfg)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -13,12 +14,15 @@ import (
 
 const (
 	// finishTimeout is how long after a signal a command waits for the cluster to acknowledge its last writes.
-	finishTimeout = 2 * time.Second
+	finishTimeout = 10 * time.Second
 	// exitTimeout is how long after a signal the process ends, even if its command has not returned.
-	exitTimeout = finishTimeout + 500*time.Millisecond
+	exitTimeout = 2 * time.Second
 	// lastLineTimeout bounds the message of such an end, because stderr may be a full pipe.
 	lastLineTimeout = 100 * time.Millisecond
 )
+
+// needsTimeToFinish is set by a command that has work to finish after a signal. The process then gets finishTimeout more.
+var needsTimeToFinish atomic.Bool
 
 // signalContext returns a context that SIGINT or SIGTERM ends. The process ends exitTimeout later, because no context
 // interrupts a command that waits for a pipe, a terminal or a disk. A second signal ends the process at once.
@@ -27,6 +31,9 @@ func signalContext() context.Context {
 	context.AfterFunc(ctx, func() {
 		stop()
 		time.Sleep(exitTimeout)
+		if needsTimeToFinish.Load() {
+			time.Sleep(finishTimeout)
+		}
 		exit := func() { os.Exit(exitCode(errInterrupted)) }
 		time.AfterFunc(lastLineTimeout, exit)
 		printError(terminal.NewWriter(os.Stderr), os.Args, errInterrupted)
@@ -39,6 +46,7 @@ func signalContext() context.Context {
 func finishContext(command context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(command))
 	stop := context.AfterFunc(command, func() {
+		needsTimeToFinish.Store(true)
 		progress.Sleep(ctx, finishTimeout)
 		cancel()
 	})
