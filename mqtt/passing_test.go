@@ -44,6 +44,8 @@ func TestHang_aCleanSessionWaitsAndKeepsItsQoS0(t *testing.T) {
 		d := w.connect(0, "d", "version=5")
 		w.hangWrites()
 		d.says(t, "d", "publish", "t", "waits", "qos=1", "retain=1")
+		d.says(t, "d", "subscribe", "commands")
+		w.expect(d, "suback id=1 codes=[0 0]")
 		d.says(t, "d", "publish", "t", "passes", "retain=1")
 		w.expect(sub, "publish t passes qos=0")
 		<-time.After(6 * time.Second)

@@ -27,7 +27,7 @@ type filterBudget struct {
 // subscribe takes a SUBSCRIBE. The subscriptions begin behind all that the client has published and any node has
 // acknowledged.
 func (c *conn) subscribe(p *mqtt.Packet) error {
-	if err := c.waitUntil(c.ctx, c.s.Settled); err != nil {
+	if err := c.waitUntil(c.ctx, c.s.MaySubscribe); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, mqttmsg.RequestTimeout)

@@ -21,7 +21,7 @@ const (
 	lastLineTimeout = 100 * time.Millisecond
 )
 
-// needsTimeToFinish is set by a command that has work to finish after a signal. The process then gets finishTimeout more.
+// needsTimeToFinish is set by a command that has work to finish after a signal. The process gets finishTimeout more.
 var needsTimeToFinish atomic.Bool
 
 // signalContext returns a context that SIGINT or SIGTERM ends. The process ends exitTimeout later, because no context

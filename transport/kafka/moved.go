@@ -16,8 +16,8 @@ import (
 
 // move says whether a client counts as having used another node during one pause of this node.
 type move struct {
-	resumedAt time.Time
-	hasMoved  bool
+	pause
+	hasMoved bool
 }
 
 // hasMovedDuring reports whether the client counts as having sent records through another node during a pause. All
@@ -26,8 +26,11 @@ type move struct {
 func (c *conn) hasMovedDuring(p pause) bool {
 	last := c.fresh.move.Load()
 	if last == nil || last.resumedAt.Before(p.resumedAt) {
+		if last != nil {
+			p = p.joinedWith(last.pause)
+		}
 		isForgotten := p.length >= stickyIdleTimeout // Another node may no longer know that it has served the client.
-		c.fresh.move.CompareAndSwap(last, &move{p.resumedAt, isForgotten || c.isServedElsewhere(p)})
+		c.fresh.move.CompareAndSwap(last, &move{p, isForgotten || c.isServedElsewhere(p)})
 	}
 	return c.fresh.move.Load().hasMoved
 }

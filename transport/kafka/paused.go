@@ -39,6 +39,16 @@ type pause struct {
 	length time.Duration
 }
 
+// joinedWith extends a pause back to the start of an earlier pause, unless the node had the time to ask the other nodes
+// in between.
+func (p pause) joinedWith(earlier pause) pause {
+	sinceEarlier := p.resumedAt.Sub(earlier.resumedAt)
+	if ranFor := sinceEarlier - p.length; ranFor < clientAgeTimeout {
+		p.length = max(p.length, earlier.length+sinceEarlier)
+	}
+	return p
+}
+
 // pulse finds the pauses of this process. A pause is a time of over clientAgeTimeout in which neither the timer nor any
 // producer's reader has run. A slow disk or a long queue is no pause.
 type pulse struct {
@@ -87,7 +97,7 @@ func (p *pulse) tick() {
 func (p *pulse) beatLocked() {
 	now := time.Now()
 	if p.timer != nil && now.Sub(p.beatAt) > clientAgeTimeout {
-		p.last = pause{now, now.Sub(p.beatAt)}
+		p.last = pause{now, now.Sub(p.beatAt)}.joinedWith(p.last)
 	}
 	p.beatAt = now
 }
@@ -133,7 +143,7 @@ func (f *freshness) isBehindPause() bool { return f.last.resumedAt.After(f.since
 // notePause takes a pause, which may be known already.
 func (f *freshness) notePause(p pause) {
 	if p.resumedAt.After(f.last.resumedAt) {
-		f.last = p
+		f.last = p.joinedWith(f.last)
 		f.gaps = 0
 	}
 }
@@ -151,12 +161,7 @@ func (c *conn) noteArrival(waitBegan time.Time) {
 	// The kernel knows when bytes last arrived. A reader that was waiting would have had them at once.
 	socket := late.StateOf(c.nc)
 	if mayHaveMissedPause && socket.SinceArrived > clientAgeTimeout {
-		found := pause{now, socket.SinceArrived}
-		isSamePause := now.Sub(f.last.resumedAt) < socket.SinceArrived
-		if isSamePause { // The pulse has seen the whole pause, and the socket only its end.
-			found.length = max(found.length, f.last.length)
-		}
-		f.notePause(found)
+		f.notePause(pause{now, socket.SinceArrived})
 	}
 	// While an earlier batch may still fail, a later batch would overtake its retry.
 	if !f.isBehindPause() || f.forwarded.Load() > 0 {

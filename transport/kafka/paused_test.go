@@ -90,7 +90,7 @@ func TestSilences_countEachSilenceOnce(t *testing.T) {
 }
 
 func TestPause_failsBatchesWithoutEvidenceOnlyIfItWasLong(t *testing.T) {
-	for length, fails := range map[time.Duration]bool{time.Second: false, 9 * time.Second: false, 15 * time.Second: true} {
+	for length, fails := range map[time.Duration]bool{9 * time.Second: false, 15 * time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {
 			socket := &late.Simulated{}
 			idle := &conn{s: &Server{}, nc: socket}
@@ -111,5 +111,16 @@ func TestPause_failsBatchesWithoutEvidenceOnlyIfItWasLong(t *testing.T) {
 				t.Errorf("after %v, a batch in the socket fails: %t", length, !fails)
 			}
 		})
+	}
+}
+
+func TestPause_twoPausesWithoutTimeToAskCountTogether(t *testing.T) {
+	for between, fails := range map[time.Duration]bool{2 * time.Millisecond: true, time.Second: false} {
+		c := &conn{s: &Server{}}
+		first := pause{time.Now(), 6 * time.Second}
+		second := pause{first.resumedAt.Add(between + first.length), first.length}
+		if c.hasMovedDuring(first) || c.hasMovedDuring(second) != fails {
+			t.Errorf("with %v between two pauses, only the second should fail batches: %t", between, fails)
+		}
 	}
 }

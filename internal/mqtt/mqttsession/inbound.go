@@ -76,6 +76,12 @@ func (s *Session) TakesPublish() bool { return s.In.Unacked < Window || s.stop.r
 // Settled reports whether all publishes of the client have their results.
 func (s *Session) Settled() bool { return s.In.writing == 0 && s.In.started == len(s.In.queue) }
 
+// MaySubscribe is Settled, but leaves out the publishes that wait out a hang. A SUBSCRIBE behind them would hold up the
+// client's QoS 0 and its pings.
+func (s *Session) MaySubscribe() bool {
+	return s.Settled() || !slices.ContainsFunc(s.In.queue, func(p *Publish) bool { return !p.done && !p.WaitsOutHang })
+}
+
 // OnPublish takes a PUBLISH. The conn has chosen the message's partition, and may have refused the message already.
 func (s *Session) OnPublish(p *Publish) {
 	if s.In.beginsExchange(p) {
