@@ -204,7 +204,7 @@ func (n *Node) openKafka() error {
 		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Flush: n.mqtt.flush, Awaited: n.features.Awaited, Keeps: n.reach.keepsKafkaClient,
-		DiskDelay: n.diskDelay, Connected: n.connectedNodes,
+		DiskDelay: n.diskDelay, Connected: n.connectedNodes, NodeText: n.view.NodeText,
 		OtherNodes: n.ports.forwarder.OtherNodes, LostAt: n.ports.forwarder.LostAt, Resumed: n.opts.Resumed,
 	}))
 	for _, l := range n.ports.kafka {

@@ -156,7 +156,7 @@ groups:
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: "clients keep asking {{ $labels.instance }} for partitions that it does not lead"
+          summary: "clients keep asking {{ $labels.instance }} for partitions that it does not lead; edgectl refusals names the Kafka clients"
       - alert: EdgedScrubOverdue
         expr: time() - (edged_scrub_completed_timestamp_seconds > 0) > 2 * (edged_scrub_period_seconds > 0)
         for: 1d

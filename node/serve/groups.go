@@ -328,7 +328,7 @@ func (s *groupLogs) logOfGroup(group string) (record.GroupID, error) {
 	}
 	part := s.srv.View.Host().Lookup(p.Group)
 	if part == nil || part.View().Role != partition.RoleLeader {
-		return 0, record.ErrNotCoordinator
+		return 0, s.srv.notCoordinator(group, p.Group)
 	}
 	return p.Group, nil
 }

@@ -164,9 +164,11 @@ func (p *produceOp) start(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic,
 	if p.inline && p.pending.Load() == 1 {
 		one.Alone = p.conn.out.flush
 	}
+	topic := t.Topic
 	p.conn.broker.Produce(one, func(r ProduceResult) {
 		r.Err = seq.learn(r.Err, isDelayed)
 		seq.answered(first, r.Err)
+		p.noteLeaderError(topic, out.Partition, r.Err)
 		onAnswer()
 		p.answerPartition(out, r)
 	})

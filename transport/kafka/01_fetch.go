@@ -402,6 +402,7 @@ func (f *fetchOp) fill() {
 		p.reported, p.bounds = p.err == nil, bounds
 		out := f.addPartition(i)
 		out.ErrorCode = f.codeIn(part, p.err)
+		f.noteLeaderError(p.topic, p.partition, p.err)
 		out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
 		if p.err == nil || errors.Is(p.err, record.ErrOffsetOutOfRange) && !p.ahead {
 			out.HighWatermark, out.LastStableOffset, out.LogStartOffset = int64(p.state.HighWatermark), int64(p.stable), int64(p.state.LogStart)

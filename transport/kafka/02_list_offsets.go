@@ -59,6 +59,7 @@ func (q *call) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 				err = kerr.LeaderNotAvailable
 			}
 			op.ErrorCode = q.code(err)
+			q.noteLeaderError(t.Topic, p.Partition, err)
 			out.Partitions = append(out.Partitions, op)
 		}
 		resp.Topics = append(resp.Topics, out)

@@ -28,6 +28,7 @@ func (q *call) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest) kmsg.
 				current = record.Epoch(p.CurrentLeaderEpoch)
 			}
 			epoch, end, err := q.conn.broker.EpochEnd(t.Topic, p.Partition, current, record.Epoch(p.LeaderEpoch))
+			q.noteLeaderError(t.Topic, p.Partition, err)
 			if err != nil {
 				epoch, end = record.NoEpoch, -1
 			}

@@ -93,6 +93,8 @@ type conn struct {
 
 	txn connTransactions
 
+	redirects redirects // See astray.go.
+
 	fresh freshness
 	// rollCallAt is when the reader last called the other nodes; see silence.go.
 	rollCallAt time.Time

@@ -111,6 +111,8 @@ type Config struct {
 	// Connected, if set, returns the other nodes that are connected, also those that are declared dead. A paused proxy
 	// asks them in place of Elsewhere.Others.
 	Connected func() []record.NodeID
+	// NodeText, if set, names a node for people. It must not block.
+	NodeText func(record.NodeID) string
 	// LostAt, if set, returns when the latest of the nodes that are dead was declared dead, or the zero time.
 	LostAt func() time.Time
 	// Resumed, if set, replaces the server's own search for pauses of over 300 ms, for a simulator. It returns when the

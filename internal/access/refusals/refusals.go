@@ -34,6 +34,7 @@ const (
 	Malformed Kind = "malformed"  // The client has broken the protocol.
 	KeepAlive Kind = "keep_alive" // The client was silent for too long.
 	TakenOver Kind = "taken_over" // Another connection has the client's id.
+	NotLeader Kind = "not_leader" // The client has ignored its redirects.
 )
 
 // Refusal says who was turned away, and why. No field may hold a password or a payload.
@@ -96,6 +97,9 @@ func usualAdvice(protocol Protocol, kind Kind) string {
 		return "Check the client's power and network, or give the client a longer keep-alive."
 	case TakenOver:
 		return "Give each client an id of its own. A client that has only reconnected needs no change."
+	case NotLeader:
+		return "The node has made the client connect again. If the count grows, restart the client, and check that " +
+			"it reaches each node at the address in `edgectl node list`. Reserve those addresses in the router."
 	default:
 		return "Check that the client speaks MQTT 3.1, 3.1.1 or 5.0 to this port, or update its software."
 	}
