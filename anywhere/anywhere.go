@@ -26,6 +26,8 @@ type Config struct {
 	// Self is the node's own native address. Serve serves a connection to it, in memory.
 	Self  string
 	Serve func(net.Conn)
+	// HasAddr, if set, reports whether a native address is the node's at this moment. Self may then be any name.
+	HasAddr func(addr string) bool
 	// Append appends a batch to a partition that the node itself leads; see wire.Broker.Produce.
 	Append func(wire.ProduceRequest, func(wire.ProduceResponse))
 	// Fetch reads from such a partition; see wire.Broker.Fetch.
@@ -74,7 +76,8 @@ func New(cfg Config) (*Cluster, error) {
 	c, err := client.New(client.Config{
 		Nodes: []string{cfg.Self}, Name: "another node", Logger: cfg.Logger, Dial: cfg.dial,
 		Local: &client.LocalNode{
-			Addr: cfg.Self, Append: cfg.Append, Fetch: cfg.Fetch, Leader: cfg.Leader, Check: cfg.Check,
+			Addr: cfg.Self, HasAddr: cfg.HasAddr,
+			Append: cfg.Append, Fetch: cfg.Fetch, Leader: cfg.Leader, Check: cfg.Check,
 		},
 	})
 	if err != nil {

@@ -108,6 +108,9 @@ func New(cfg Config) (*Client, error) {
 	}
 	cfg.Nodes = slices.Clone(cfg.Nodes)
 	for i, given := range cfg.Nodes {
+		if local := cfg.Local; local != nil && local.HasAddr != nil && given == local.Addr {
+			continue // This name need not be an address.
+		}
 		var err error
 		if cfg.Nodes[i], err = nodeAddress(given); err != nil {
 			return nil, err
@@ -194,11 +197,12 @@ func (c *Client) peer(addr string) *peer {
 
 // connect returns a connection to the node at addr.
 func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
-	return c.peer(addr).connect(ctx)
+	return c.peer(c.cfg.Local.nameFor(addr)).connect(ctx)
 }
 
 // rememberLocked adds an address to those that are tried.
 func (c *Client) rememberLocked(addr string) {
+	addr = c.cfg.Local.nameFor(addr)
 	if addr != "" && len(c.mu.addrs) < MaxNodes && !slices.Contains(c.mu.addrs, addr) {
 		c.mu.addrs = append(c.mu.addrs, addr)
 	}

@@ -10,8 +10,11 @@ import (
 // LocalNode is a node in the same process as the client. The client prefers it for requests that any node answers, and
 // passes batches to and from it by function call, without encoding. All other requests use a connection to Addr.
 type LocalNode struct {
-	// Addr is the node's native address, as the cluster's metadata has it.
+	// Addr is the node's native address, as the cluster's metadata has it. With HasAddr it may be any name.
 	Addr string
+	// HasAddr, if set, reports whether a native address is the node's at this moment. The client uses Addr in place of
+	// such an address, so no connection to the node outlasts the address. HasAddr must not block or call the client.
+	HasAddr func(addr string) bool
 	// Append and Fetch serve the partitions that the node leads; see wire.Broker.
 	Append func(req wire.ProduceRequest, done func(wire.ProduceResponse))
 	Fetch  func(ctx context.Context, req wire.FetchRequest) wire.FetchResponse
@@ -20,6 +23,17 @@ type LocalNode struct {
 	Leader func(ctx context.Context, tp record.TopicPartition) (record.NodeID, string, record.Epoch)
 	// Check, if set, returns why the settings of a topic refuse a batch, whichever node leads.
 	Check func(topic string, batch record.Batch) error
+}
+
+// nameFor returns the name under which the client knows the node at a native address. The receiver may be nil.
+func (node *LocalNode) nameFor(addr string) string {
+	if node == nil || node.HasAddr == nil || addr == "" || addr == node.Addr {
+		return addr
+	}
+	if node.HasAddr(addr) {
+		return node.Addr
+	}
+	return addr
 }
 
 // local returns the node at the other end of the connection if it is the local one, and nil otherwise.

@@ -280,13 +280,13 @@ func (c *Client) learnMetadata(md wire.Metadata) {
 	c.resetLocked(md.Nodes)
 	for _, mt := range md.Topics {
 		if t := c.mu.topics[mt.Name]; t != nil && mt.Err == nil && len(mt.Partitions) > 0 {
-			t.learn(mt, addrs)
+			t.learn(mt, addrs, c.cfg.Local)
 		}
 	}
 }
 
 // learn updates the entry from a node's metadata.
-func (t *topic) learn(mt wire.Topic, addrs map[record.NodeID]string) {
+func (t *topic) learn(mt wire.Topic, addrs map[record.NodeID]string, local *LocalNode) {
 	if mt.ID == t.replacedID && t.replacedID != "" {
 		return
 	}
@@ -307,14 +307,14 @@ func (t *topic) learn(mt wire.Topic, addrs map[record.NodeID]string) {
 		p.replicas = p.replicas[:0]
 		for _, id := range mp.Replicas {
 			if addr := addrs[id]; addr != "" {
-				p.replicas = append(p.replicas, addr)
+				p.replicas = append(p.replicas, local.nameFor(addr))
 			}
 		}
 		addr := mp.LeaderAddr
 		if addr == "" {
 			addr = addrs[mp.Leader]
 		}
-		p.updateLeader(leaderHint{mp.Leader, addr, mp.Epoch}, t.fetched)
+		p.updateLeader(leaderHint{mp.Leader, local.nameFor(addr), mp.Epoch}, t.fetched)
 	}
 }
 
@@ -332,6 +332,7 @@ func (c *Client) withPartition(tp record.TopicPartition, f func(p *partition)) b
 
 // updateLeader applies a hint to the cached partition, and remembers the leader's address.
 func (c *Client) updateLeader(tp record.TopicPartition, cl leaderHint) (trusted bool) {
+	cl.addr = c.cfg.Local.nameFor(cl.addr)
 	c.withPartition(tp, func(p *partition) {
 		trusted = p.updateLeader(cl, time.Now())
 	})

@@ -9,32 +9,28 @@ import (
 	"edged/rights"
 )
 
+// selfName is the router's name for its own node. The name is no address, because DHCP may give any address of this
+// node to another node. An error reads "connection to this node".
+const selfName = "this node"
+
 // openRouter builds the router (package anywhere). Kafka proxying, MQTT, HTTP and upstream reach every partition
 // through it, whichever node leads. It calls this node directly, and the others by the native protocol.
 func (n *Node) openRouter() (err error) {
 	local := n.serve.Native()
-	// The router keeps the address of the start as its name for this node. The node may get other addresses and lose
-	// them, so no request to itself goes over the network.
-	self := n.reach.reachable(n.ports.native.Addr())
 	serve := func(nc net.Conn) { n.ports.wire.HandleFor(rights.Who{By: rights.Node}, nc) }
 	n.ports.router, err = anywhere.New(anywhere.Config{
-		Self: self, Serve: serve, Check: n.serve.CheckBatch,
+		Self: selfName, HasAddr: n.reach.isOwnAddr, Serve: serve, Check: n.serve.CheckBatch,
 		Append: local.Produce, Fetch: local.Fetch, Topic: n.localTopic, Until: n.reach.whileInReach,
 		// The router and the forwarder need each other. anywhere.New makes no call, so both exist before the first one.
 		Leader: func(ctx context.Context, tp record.TopicPartition) (record.NodeID, string, record.Epoch) {
 			leader, addr, epoch := n.ports.forwarder.Leader(ctx, tp)
 			if leader == n.view.Self() {
-				addr = self
+				addr = selfName
 			}
 			return leader, addr, epoch
 		},
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			if !n.reach.isOwnAddr(addr) {
-				return n.ports.forwarder.Dial(ctx, addr)
-			}
-			clientEnd, serverEnd := net.Pipe()
-			go serve(serverEnd) // It ends with the connection, which the router closes.
-			return clientEnd, nil
+			return n.ports.forwarder.Dial(ctx, addr)
 		},
 		Reads: n.memory.conns / 16, Logger: n.log, Progress: n.progress,
 	})

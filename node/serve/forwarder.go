@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -147,15 +148,31 @@ func (e *Elsewhere) Relay(ctx context.Context, id record.NodeID) (net.Conn, erro
 
 // Dial connects with the node that has a native address.
 func (e *Elsewhere) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	for _, node := range e.srv.View.Picture().NodesSorted() {
-		if node.NativeAddr == addr {
-			nc, err := e.connect(ctx, node.ID, addr)
-			// The router closes a silent connection before the node is declared dead, and may then give up its batches.
-			late.DropUnsent(nc)
-			return nc, err
-		}
+	id := e.nodeAt(addr)
+	if id == record.NoNode {
+		return e.dial(ctx, addr)
 	}
-	return e.dial(ctx, addr)
+	nc, err := e.connect(ctx, id, addr)
+	// The router closes a silent connection before the node is declared dead, and may then give up its batches.
+	late.DropUnsent(nc)
+	return nc, err
+}
+
+// nodeAt returns the node that is registered at a native address, or record.NoNode. A connected node comes first,
+// because a node that is off stays registered at an address that DHCP has given to another node.
+func (e *Elsewhere) nodeAt(addr string) record.NodeID {
+	found := record.NoNode
+	connected := e.Others()
+	for _, node := range e.srv.View.Picture().NodesSorted() {
+		if node.NativeAddr != addr {
+			continue
+		}
+		if slices.Contains(connected, node.ID) {
+			return node.ID
+		}
+		found = node.ID
+	}
+	return found
 }
 
 // Leader returns the leader of a partition, its address and the epoch. Without a leader it waits for the election.

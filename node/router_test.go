@@ -1,0 +1,137 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"edged/record"
+	"edged/transport/wire"
+)
+
+// dhcpSite has three nodes whose native addresses a test changes, and the topic "one".
+type dhcpSite struct {
+	nodes []*testNode // by id
+
+	mu    sync.Mutex
+	given map[string]string // from the real address of a listener to the address that the node has now
+}
+
+// dhcpListener shows the address that its node has now.
+type dhcpListener struct {
+	net.Listener
+	site *dhcpSite
+}
+
+func (l dhcpListener) Addr() net.Addr {
+	l.site.mu.Lock()
+	defer l.site.mu.Unlock()
+	bound := l.Listener.Addr().String()
+	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(cmp.Or(l.site.given[bound], bound)))
+}
+
+// dhcpConn shows the address that was dialed.
+type dhcpConn struct {
+	net.Conn
+	dialed netip.AddrPort
+}
+
+func (c dhcpConn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.dialed) }
+
+func (s *dhcpSite) listenerAt(addr string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for bound, given := range s.given {
+		if given == addr {
+			return bound
+		}
+	}
+	return addr
+}
+
+func startDHCPSite(t *testing.T) *dhcpSite {
+	t.Helper()
+	s := &dhcpSite{}
+	var join []string
+	for range 3 {
+		n := newNodeWith(t, t.TempDir(), func(_ *Config, o *Options) {
+			dial := o.Dial
+			o.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				nc, err := dial(ctx, s.listenerAt(addr))
+				if err != nil {
+					return nil, err
+				}
+				return dhcpConn{nc, netip.MustParseAddrPort(addr)}, nil
+			}
+		}, 3, join...)
+		n.ports.native = dhcpListener{n.ports.native, s}
+		n.runInBackground()
+		s.nodes = append(s.nodes, n)
+		join = []string{s.nodes[0].Addrs().Gossip}
+	}
+	awaitSettled(t, s.nodes)
+	_, err := s.nodes[0].Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "one", Partitions: 1})
+	noErrors(t, err)
+	awaitSettled(t, s.nodes)
+	slices.SortFunc(s.nodes, func(a, b *testNode) int { return cmp.Compare(a.view.Self(), b.view.Self()) })
+	return s
+}
+
+// give changes addresses, and waits until the nodes have registered them.
+func (s *dhcpSite) give(t *testing.T, given map[string]string) {
+	t.Helper()
+	s.mu.Lock()
+	s.given = given
+	s.mu.Unlock()
+	for _, n := range s.nodes {
+		n.ports.forwarder.Renew() // No TCP connection outlasts its address.
+		n.wake()
+		await(t, "the new address", func() bool {
+			return n.view.Picture().Node(n.view.Self()).NativeAddr == n.Addrs().Native
+		})
+	}
+}
+
+// writeEveryWay writes through each node to each leader.
+func (s *dhcpSite) writeEveryWay(t *testing.T) {
+	t.Helper()
+	for _, leader := range s.nodes {
+		leadOn(t, s.nodes, "one", leader)
+		for _, n := range s.nodes {
+			one := record.TopicPartition{Topic: "one"}
+			if _, err := n.ports.router.Write(t.Context(), one, plainBatch("x"), 5*time.Second); err != nil {
+				t.Fatalf("through node %d to node %d: %v", n.view.Self(), leader.view.Self(), err)
+			}
+		}
+	}
+}
+
+func TestRouter_reachesEveryLeaderAfterTwoNodesSwapAddresses(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		s := startDHCPSite(t)
+		s.writeEveryWay(t)
+		a, b := s.nodes[0].Addrs().Native, s.nodes[1].Addrs().Native
+		s.give(t, map[string]string{a: b, b: a})
+		s.writeEveryWay(t)
+		s.give(t, nil) // Each node loses an address that it did not have at its start.
+		s.writeEveryWay(t)
+	})
+}
+
+func TestRouter_reachesALeaderAtTheAddressOfANodeThatIsOff(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		s := startDHCPSite(t)
+		free := s.nodes[0].Addrs().Native
+		s.nodes[0].stop()
+		s.nodes = s.nodes[1:]
+		s.give(t, map[string]string{s.nodes[0].Addrs().Native: free})
+		s.writeEveryWay(t)
+	})
+}
