@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,7 +41,7 @@ func (a *advertisedAddr) wake() {
 
 // findAddr sets the address with which the node starts. A name that is slow to resolve is left to followAddr.
 func (r *reach) findAddr() error {
-	nw := r.opts.network
+	nw := withoutAddr(r.opts.network, r.movingAddr())
 	nw.Resolve = func(name string) (netip.Addr, bool) { return resolveHastily(r.opts.network, name) }
 	p, err := pairer.Advertised(r.cfg, r.dataDir(), nw, nil)
 	if err != nil {
@@ -49,6 +50,30 @@ func (r *reach) findAddr() error {
 	r.advertised.wakeup = make(chan struct{}, 1)
 	r.advertised.Store(&p)
 	return nil
+}
+
+// movingAddr returns the shared address, which this node must not take for its own, or the invalid address.
+func (r *reach) movingAddr() netip.Addr {
+	if !r.shared.Last().IsValid() {
+		return netip.Addr{}
+	}
+	machine, _ := routes.MachineAddresses() // After an error the address counts as shared.
+	return routes.MovingAddr(&r.shared, machine)
+}
+
+// withoutAddr returns a network in which the machine lacks an address. Names resolve as before.
+func withoutAddr(nw config.Network, hidden netip.Addr) config.Network {
+	unlessHidden := func(addr netip.Addr, ok bool) (netip.Addr, bool) { return addr, ok && addr != hidden }
+	rest := nw
+	rest.Source = func(family string) (netip.Addr, bool) { return unlessHidden(nw.Source(family)) }
+	rest.Addrs = func() ([]config.IfaceAddr, error) {
+		all, err := nw.Addrs()
+		return slices.DeleteFunc(slices.Clone(all), func(a config.IfaceAddr) bool { return a.Addr == hidden }), err
+	}
+	if nw.Toward != nil {
+		rest.Toward = func(peer netip.Addr) (netip.Addr, bool) { return unlessHidden(nw.Toward(peer)) }
+	}
+	return rest
 }
 
 // resolveHastily gives up after bind.StartTimeout. The lookup then ends by its own timeout.
@@ -106,7 +131,7 @@ func (r *reach) addrForAdvice() string {
 	if p := r.advertised.Load(); !p.Provisional || p.Host != p.IP {
 		return r.reachable(native)
 	}
-	withoutSettings, err := config.Default().Place(r.opts.network)
+	withoutSettings, err := config.Default().Place(withoutAddr(r.opts.network, r.movingAddr()))
 	if err != nil {
 		return r.reachable(native)
 	}
@@ -153,7 +178,12 @@ func (r *reach) checkAddr() error {
 	r.advertised.checking.Lock()
 	defer r.advertised.checking.Unlock()
 	now := *r.advertised.Load()
-	next, err := pairer.Advertised(r.cfg, r.dataDir(), r.opts.network, &now)
+	shared := r.movingAddr()
+	lastGood := &now
+	if now.Host == shared.String() {
+		lastGood = nil // Even loopback is better than an address that may lead to another node.
+	}
+	next, err := pairer.Advertised(r.cfg, r.dataDir(), withoutAddr(r.opts.network, shared), lastGood)
 	if err != nil || next == now {
 		return err
 	}

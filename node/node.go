@@ -204,6 +204,7 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	if err := n.loadSettings(); err != nil {
 		return nil, err
 	}
+	n.reach.recallSharedAddr()
 	if err := n.reach.findAddr(); err != nil {
 		return nil, err
 	}
@@ -220,7 +221,6 @@ func New(cfg Config, opts Options) (_ *Node, err error) {
 	n.member.Joiner = join.New(join.Config{
 		Node: joinDeps{n}, Settings: n.cfg, Identity: n.ident, Store: n.store, View: n.view, Status: n.opts.Status, Logger: n.log,
 	})
-	n.reach.recallSharedAddr()
 	if err := n.openPorts(); err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ import (
 // the goroutine of its connection, which waits for the lease's reader, watcher, drain and HTTP listener. The save of the
 // shared address and the watches of the network are in base.wg. A slow lookup of findAddr ends by its own timeout.
 //
-// Invariants: findAddr, recallSharedAddr and openRoutes come in this order, before any port is open. The advertised
+// Invariants: recallSharedAddr, findAddr and openRoutes come in this order, before any port is open. The advertised
 // address changes only after gossip has taken the new one. There is at most one lease, and none after endLeases. Only
 // runVerdict ends and begins the time in reach.
 type reach struct {

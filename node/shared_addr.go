@@ -33,7 +33,7 @@ type leaseState struct {
 	isReady atomic.Bool
 }
 
-// recallSharedAddr loads the address of the last lease. It comes before any client is served.
+// recallSharedAddr loads the address of the last lease. It comes before the node chooses its own address.
 func (r *reach) recallSharedAddr() {
 	addr, err := sharedAddrFile.Load(r.dataDir())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -81,6 +81,8 @@ func (r *reach) serveLease(nc net.Conn) {
 	defer r.lease.isReady.Store(false)
 	defer r.serveSharedHTTP(terms.Addr)()
 	r.saveSharedAddr(terms.Addr)
+	r.searchAddrAgain() // The node may have taken the address for its own.
+	r.routes.Wake()
 	r.deps.wakePairer() // The certificate may lack the address.
 
 	lease, end := context.WithCancel(r.lease.allowed)

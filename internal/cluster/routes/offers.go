@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"edged/internal/base/nearest"
+	"edged/internal/base/sharedaddr"
 	"edged/internal/base/subject"
 	"edged/internal/progress"
 	"edged/internal/rpc"
@@ -79,7 +80,9 @@ func (g *Guide) UpdateOffer() error {
 	if err != nil {
 		return fmt.Errorf("reading the addresses of this machine: %w", err)
 	}
-	offered := nearest.Offered(all)
+	shared := MovingAddr(g.Shared, all)
+	own := slices.DeleteFunc(all, func(a nearest.Address) bool { return a.Prefix.Addr() == shared })
+	offered := nearest.Offered(own)
 	if keys := g.Trust().Keys(); keys != nil {
 		for i, a := range offered {
 			offered[i].Uncertified = keys.Covers(a.Prefix.Addr().String()) != nil
@@ -89,6 +92,19 @@ func (g *Guide) UpdateOffer() error {
 		g.HostsChanged() // The certificate may lack a new address.
 	}
 	return nil
+}
+
+// MovingAddr returns the shared address, which a node must not name as its own, or the invalid address.
+//
+// A node remembers its last lease even after the owner has stopped sharing, and DHCP may then give that address to the
+// machine. A holder adds the address as a /32, so without a lease an address with a subnet is the machine's own.
+func MovingAddr(shared *sharedaddr.Leased, machine []nearest.Address) netip.Addr {
+	last := shared.Last()
+	hasSubnet := func(a nearest.Address) bool { return a.Prefix.Addr() == last && !a.Prefix.IsSingleIP() }
+	if !shared.Get().IsValid() && slices.ContainsFunc(machine, hasSubnet) {
+		return netip.Addr{}
+	}
+	return last
 }
 
 // MachineAddresses returns the addresses of the interfaces that are up and have a link.
