@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,8 @@ import (
 //	MQTT     connections wait there until startWait is over; then the node closes them after their CONNECT
 //	HTTP     requests wait until startWait is over, and then get 503; /livez and /readyz answer at once
 //	native   the node greets at once, answers not_ready, and closes the connection when it knows (wire/early.go)
+//
+// Clients of other machines may have to wait longer; see catch_up.go.
 
 // startWait is the age up to which a node lets clients wait. Later it turns them away at once, so that they try another
 // node, and people see the reason.
@@ -34,6 +37,8 @@ type knowledge struct {
 
 	waitOver chan struct{} // closed when isComplete is set, or when the node stops
 	endOnce  sync.Once
+
+	catchUp catchUpWait
 }
 
 // endWait lets the waiting clients go on.
@@ -174,13 +179,17 @@ func (n *Node) shutKafkaUntilKnown() {
 // serveMQTTAfterStart accepts MQTT clients once the node knows, or can only turn them away.
 func (n *Node) serveMQTTAfterStart(ctx context.Context) {
 	n.awaitStart(ctx)
-	n.mqtt.serve()
+	n.mqtt.serve(n.afterCatchUp)
 }
 
 // httpWhenKnown lets a request wait for the users, before any check of its TLS or its sign-in. Behind that check, a
 // request waits for its topic in the router.
 func (n *Node) httpWhenKnown(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := n.awaitCatchUp(r.Context(), r.Context().Value(connKey{}).(net.Conn)); err != nil {
+			n.ports.web.Postpone(w, r, err)
+			return
+		}
 		if n.clientPolicy() == unknownPolicy {
 			n.awaitStart(r.Context())
 			if err := n.whyUnknown(); err != nil {

@@ -54,7 +54,7 @@ func OpenLiveMQTT(cfg Config, opts Options, cause error) (_ *LiveMQTT, err error
 	if err := l.openFront(fmt.Errorf("%w: %w", record.ErrDiskFull, cause)); err != nil {
 		return nil, err
 	}
-	l.front.serve()
+	l.front.serve(func(atOnce handshake) handshake { return atOnce })
 	return l, nil
 }
 

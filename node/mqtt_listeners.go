@@ -77,9 +77,10 @@ func (f *mqttFront) listenDefault() error {
 }
 
 // serve accepts MQTT clients until close. One transport.Server serves all listeners, so they share its bound.
-func (f *mqttFront) serve() {
+// whenReady may delay the handshake of a client.
+func (f *mqttFront) serve(whenReady func(handshake) handshake) {
 	for _, l := range f.listeners {
-		port := transport.Port{Secure: f.secure(l), Route: f.route(l)}
+		port := transport.Port{Secure: whenReady(f.secure(l)), Route: f.route(l)}
 		f.wg.Go(func() { _ = f.accept.ServePort(l.ln, port) })
 	}
 }

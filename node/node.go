@@ -259,6 +259,8 @@ func newNode(cfg Config, opts Options) *Node {
 	n.mqtt = &mqttFront{base: n.base}
 	n.reach = newReach(n.base, n.reachDeps())
 	n.knows.waitOver = make(chan struct{})
+	n.knows.catchUp.over = make(chan struct{})
+	n.knows.catchUp.stopping, n.knows.catchUp.stop = context.WithCancel(n.ctx)
 	n.shutdown.frozen = make(chan struct{})
 	n.signals.changed = make(chan struct{}, 1)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
@@ -528,6 +530,7 @@ func (n *Node) Run(ctx context.Context) error {
 // hand, close.
 func (n *Node) stop() error {
 	n.knows.endWait()
+	n.knows.catchUp.stop()
 	n.reach.endLeases() // while the whole node still works for the requests there
 	n.opts.Status("handing leadership over")
 	n.placement.AwaitPartner(n.ctx)

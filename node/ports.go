@@ -116,7 +116,8 @@ func (n *Node) openPorts() (err error) {
 	n.sizes = sizes.New(sizes.Config{View: n.view, Store: n.store, Serve: n.serve, Peers: peerHandler{n}, Member: n.notMember})
 	n.ports.wire = wire.NewServer(n.memory.wire(wire.Config{
 		Broker: n.Broker(), Groups: n.serve.NativeGroups(), Desk: n.ports.auth, WhyUnknown: n.whyUnknown,
-		Caller: n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
+		MustWait: n.mustAwaitCatchUp,
+		Caller:   n.ports.trust.Caller, Logger: n.log, Transactions: n.serve.NativeTransactions(),
 		MQTT: mqttAdmin{n}, CheckClientWrite: serve.CheckClientWrite, LargestBatch: n.largestBatch, Flush: n.mqtt.flush,
 		NodesHaveCertificates: func() bool { return n.ports.trust.Proofs().TLS },
 		Readdress:             n.reach.guide().ReaddressNative, Relay: n.reach.guide().DialRelay,
@@ -211,7 +212,7 @@ func (n *Node) openKafka() error {
 		handle := n.kafkaHandler(l.name)
 		l.accept = transport.New(transport.Config{
 			MaxConns: 2 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, FirstByteTimeout: kafkaFirstByte,
-			Logger: n.log, Secure: n.auditCertificates("Kafka", n.secureKafka),
+			Logger: n.log, Secure: n.afterCatchUp(n.auditCertificates("Kafka", n.secureKafka)),
 			Route: func([4]byte) transport.Handler { return handle },
 		})
 	}

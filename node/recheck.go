@@ -44,7 +44,11 @@ func (n *Node) changeRules(apply func()) {
 		apply()
 	}
 	gap := n.missing() // It is read first, so that the connections are checked by rules that are at least as new.
+	isCaughtUp := n.view.CaughtUp()
 	n.ports.trust.Recheck()
+	if isCaughtUp {
+		n.endCatchUpWait()
+	}
 	if !n.knows.isComplete.Load() {
 		n.admitClients(gap)
 	}

@@ -168,6 +168,10 @@ func (q *request) hello() {
 	info := q.c.s.cfg.Broker.Hello()
 	info.MaxFrame = q.c.s.cfg.largestFrame()
 	info.APIs = supported()
+	if !q.c.greeted { // The gap depends on whether the client is a node.
+		q.c.node = q.c.isNode(req.Client)
+		q.c.saysNode.Store(q.c.node)
+	}
 	gap := q.c.gapOf(info)
 	info.Ready = info.Ready && gap == noGap
 	// A client without a password takes the request to sign in as final.
@@ -176,10 +180,9 @@ func (q *request) hello() {
 	}
 	if !q.c.greeted {
 		q.c.greetingGap.Store(int32(gap))
-		q.c.greeted, q.c.node = true, q.c.isNode(req.Client)
+		q.c.greeted = true
 		_ = q.c.nc.SetReadDeadline(time.Time{}) // a connection that is gone shows at the next read
 		q.c.s.cfg.Logger.Debug("native client connected", "from", q.c.nc.RemoteAddr(), "client", req.Client)
-		q.c.saysNode.Store(q.c.node)
 		q.c.noticeInterval = req.noticeInterval()
 	}
 	if err := q.c.seat(); err != nil {

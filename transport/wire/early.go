@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"edged/record"
+	"edged/rights"
 )
 
 // A node greets at once, even if it cannot yet name its cluster, or say whether the client has to sign in. A client
@@ -40,7 +41,16 @@ func (c *conn) gapOf(info HelloInfo) greetingGap {
 // awaitsUsers reports whether the rights of the client depend on users that the node does not know yet.
 func (c *conn) awaitsUsers() bool {
 	policy := c.s.cfg.Desk.Policy()
-	return !policy.Knows(*c.who.Load()) && policy.Unknown
+	return c.mustWait() || (!policy.Knows(*c.who.Load()) && policy.Unknown)
+}
+
+// mustWait is Config.MustWait, from which nodes are exempt.
+func (c *conn) mustWait() bool {
+	by := c.who.Load().By
+	isProvenNode := by == rights.Node || by == rights.Witness
+	// Only in a cluster without users may a node have nothing but its name.
+	isNamedNode := c.saysNode.Load() && !c.s.cfg.Desk.Policy().Closed()
+	return c.s.cfg.MustWait != nil && !isProvenNode && !isNamedNode && c.s.cfg.MustWait(c.nc)
 }
 
 // endIfOutdated closes an early connection whose client would get a better greeting now.
@@ -65,7 +75,7 @@ func (q *request) answerEarly() (isAnswered bool) {
 	}
 	carriesRecords := api == APIProduce || api == APIFetch || api == APIKeys || api == APICommitGroup
 	switch {
-	case !carriesRecords && c.s.cfg.Desk.Policy().Knows(*c.who.Load()):
+	case !carriesRecords && !c.mustWait() && c.s.cfg.Desk.Policy().Knows(*c.who.Load()):
 		return false
 	case api == APIDescribeNode && greeted == clusterGap:
 		q.describeStart()

@@ -59,6 +59,9 @@ type Config struct {
 	// WhyUnknown returns a retriable error until the node knows its cluster and its users; see early.go. Everybody may
 	// read its text, and it must not block. nil: the node knows both from the start.
 	WhyUnknown func() error
+	// MustWait reports whether the client of a connection has to wait for the node's users, although other clients are
+	// served. It must not block. Call CloseEarly when that wait ends. nil: WhyUnknown alone decides.
+	MustWait func(net.Conn) bool
 	// Caller returns what the connection proves about its client, such as a certificate. nil: clients are anonymous.
 	Caller func(net.Conn) login.Caller
 	// CheckClientWrite returns an error for a topic that only nodes write to. nil: there is no such topic.

@@ -9,7 +9,8 @@
 // the site had at the join, so that registration ends the wait.
 //
 // Later the Pi loses power. Its stored copy may lack the last changes, so at the next start it first catches up. If it
-// hears no majority, it serves with the users that it has stored.
+// hears no majority, it serves with the users that it has stored. Its network may only be late, so the node also lets
+// the first clients of other machines wait for up to CatchUpTimeout.
 package known
 
 import "time"
