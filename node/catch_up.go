@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/late"
 	"edged/internal/base/nearest"
 	"edged/internal/cluster/known"
 	"edged/record"
@@ -47,7 +48,10 @@ func (n *Node) mustAwaitCatchUp(nc net.Conn) bool {
 	if !isMember || isOnThisMachine(nearest.ClientAt(nc.LocalAddr().String(), nc.RemoteAddr().String())) {
 		return false
 	}
-	n.knows.catchUp.beginOnce.Do(func() { time.AfterFunc(known.CatchUpTimeout, n.endCatchUpWait) })
+	n.knows.catchUp.beginOnce.Do(func() {
+		inBacklog := late.StateOf(nc).SinceSent // The kernel may have accepted the client long before this node.
+		time.AfterFunc(known.CatchUpTimeout-inBacklog, n.endCatchUpWait)
+	})
 	return true
 }
 

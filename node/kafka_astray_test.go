@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -32,7 +33,7 @@ func isAnswered(nc net.Conn, client string, req kmsg.Request) bool {
 // checkAstray repeats a request at the leader of a log, and at another node.
 func checkAstray(t *testing.T, nodes []*testNode, log record.GroupID, req kmsg.Request) {
 	t.Helper()
-	client := kmsg.NameForKey(req.Key())
+	client := fmt.Sprint(kmsg.NameForKey(req.Key()), req.GetVersion())
 	leader, _ := nodes[0].view.Leader(log)
 	at := slices.IndexFunc(nodes, func(n *testNode) bool { return n.view.Self() == leader })
 	other := nodes[(at+1)%len(nodes)]
@@ -71,6 +72,9 @@ func TestKafka_aClientThatIgnoresItsRedirectsIsSentAwayAndNamed(t *testing.T) {
 		for _, req := range []kmsg.Request{
 			&kmsg.ProduceRequest{Version: 7, Acks: -1, Topics: []kmsg.ProduceRequestTopic{
 				{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: plainBatch("v")}}},
+			}},
+			&kmsg.ProduceRequest{Version: 2, Acks: -1, Topics: []kmsg.ProduceRequestTopic{ // It ends before the broker.
+				{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{}}},
 			}},
 			&kmsg.FetchRequest{Version: 4, ReplicaID: -1, Topics: []kmsg.FetchRequestTopic{
 				{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{{}}},

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -176,8 +177,8 @@ func TestLease_endsAtOnceWithNothingInHand(t *testing.T) {
 		}
 		noErrors(t, errorOf(io.ReadAll(events.Body)), events.Body.Close())
 		noErrors(t, idle.nc.SetReadDeadline(time.Now().Add(answerTime)))
-		if last, _ := idle.r.ReadByte(); last != 0xe0 { // After an error the byte is 0.
-			t.Errorf("the MQTT client gets %#x, and no DISCONNECT", last)
+		if last, err := idle.r.ReadByte(); !errors.Is(err, io.EOF) {
+			t.Errorf("the MQTT client gets %#x and %v, want a plain close", last, err)
 		}
 	})
 }

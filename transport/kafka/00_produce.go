@@ -137,11 +137,12 @@ func (q *call) produce(req *kmsg.ProduceRequest) {
 
 // start hands the batch of one partition to the broker. onAnswer is called with the broker's result.
 func (p *produceOp) start(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic, in *kmsg.ProduceRequestTopicPartition, out *kmsg.ProduceResponseTopicPartition, onAnswer func()) {
+	topic := t.Topic
 	out.Default()
 	out.Partition, out.BaseOffset, out.LogStartOffset = in.Partition, -1, -1
 	if p.version < batchesInProduce && len(in.Records) == 0 { // nothing is written
 		onAnswer()
-		p.answerPartition(out, ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: p.conn.broker.Leads(t.Topic, in.Partition)})
+		p.answerPartition(topic, out, unwritten(p.conn.broker.Leads(topic, in.Partition)))
 		return
 	}
 	batch, err := p.check(req, t.Topic, in)
@@ -150,7 +151,7 @@ func (p *produceOp) start(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic,
 			p.conn.sequenceOf(t.Topic, in.Partition, batch).answered(batch.BaseSequence(), err)
 		}
 		onAnswer()
-		p.answerPartition(out, ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: err})
+		p.answerPartition(topic, out, unwritten(err))
 		return
 	}
 	timeout := req.TimeoutMillis
@@ -164,14 +165,17 @@ func (p *produceOp) start(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic,
 	if p.inline && p.pending.Load() == 1 {
 		one.Alone = p.conn.out.flush
 	}
-	topic := t.Topic
 	p.conn.broker.Produce(one, func(r ProduceResult) {
 		r.Err = seq.learn(r.Err, isDelayed)
 		seq.answered(first, r.Err)
-		p.noteLeaderError(topic, out.Partition, r.Err)
 		onAnswer()
-		p.answerPartition(out, r)
+		p.answerPartition(topic, out, r)
 	})
+}
+
+// unwritten returns the result of a batch that has not reached the broker.
+func unwritten(err error) ProduceResult {
+	return ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: err}
 }
 
 // sequence tracks the batches of one producer for one partition on one connection. It remembers the oldest batch that
@@ -337,7 +341,8 @@ func checkRecords(b record.Batch) error {
 
 // answerPartition fills in the result of one partition. Partitions share no memory, so it needs no lock. The last one
 // completes the call.
-func (p *produceOp) answerPartition(out *kmsg.ProduceResponseTopicPartition, r ProduceResult) {
+func (p *produceOp) answerPartition(topic string, out *kmsg.ProduceResponseTopicPartition, r ProduceResult) {
+	p.noteLeaderError(topic, out.Partition, r.Err)
 	if r.Err != nil {
 		if errors.Is(r.Err, record.ErrInvalidRequest) { // of a batch, once its topic's settings are known
 			r.Err = fmt.Errorf("%w: %w", kerr.InvalidRecord, r.Err)

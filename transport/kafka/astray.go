@@ -119,7 +119,7 @@ func (q *call) sendAstrayAway(asked string, leader record.NodeID) {
 	c.s.cfg.Logger.Info("a Kafka client ignores its redirects, and is made to connect again",
 		"from", c.at.Remote, "client", fmt.Sprintf("%.80s", q.clientID), "err", reason)
 	c.s.cfg.Desk.TurnedAway(refusals.Refusal{
-		Protocol: refusals.Kafka, Kind: refusals.NotLeader, Address: who.Host, User: who.Name, Client: q.clientID,
+		Protocol: refusals.Kafka, Kind: refusals.NotLeader, Address: q.host(), User: who.Name, Client: q.clientID,
 		Reason: reason,
 	})
 }

@@ -189,7 +189,7 @@ func (c *conn) forwardUnlessPaused(req ProduceRequest, done func(ProduceResult))
 	}
 	if f.isBehindPause() {
 		if c.hasMovedDuring(f.last) {
-			answer(ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: errPaused})
+			answer(unwritten(errPaused))
 			return
 		}
 		f.since = f.last.resumedAt

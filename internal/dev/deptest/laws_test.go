@@ -18,7 +18,7 @@ import (
 const (
 	designPage = "docs/design.md"
 	// lawCount keeps a law from vanishing unnoticed.
-	lawCount = 20
+	lawCount = 21
 )
 
 var (
