@@ -107,8 +107,7 @@ func (s *stream) partition(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic
 		s.skip(int32(size))
 		out.Default()
 		out.Partition = in.Partition
-		s.answerPartition(out, ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp,
-			Err: fmt.Errorf("a batch of %d bytes is more than the topic takes (max.message.bytes): %w", size, record.ErrTooLarge)})
+		s.answerPartition(t.Topic, out, unwritten(fmt.Errorf("a batch of %d bytes is more than the topic takes (max.message.bytes): %w", size, record.ErrTooLarge)))
 		return
 	}
 	weight := min(size, s.roomSize)
