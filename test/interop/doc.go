@@ -13,7 +13,7 @@
 //	make interop RUN=TestTransactions FOR=10m   Streams and three clients copy exactly once under kills
 //	make interop RUN=TestMQTTKills CUTS=33      100 MQTT clients while leaders vanish
 //	make interop RUN=TestMQTTLinks FOR=10m      200 real MQTT clients whose links drop while nodes are killed
-//	make interop-troubles                       all clients go on after restarts, power cuts and bad cards (root)
+//	make interop-troubles                       all clients go on after restarts, power cuts, bad cards and DHCP (root)
 //	make interop-suites                         the clients' own test suites against edged
 //	make interop-bridge STORIES=40              edged's bridge beside mosquitto's, in seeded stories of faults
 //	make bench-mqtt                             MQTT beside mosquitto and NATS

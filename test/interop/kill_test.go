@@ -195,7 +195,7 @@ func (c *cluster) readNamed(topic string, name func(value string) string) stored
 		if ends[p] == 0 {
 			continue
 		}
-		cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.bootstrap(nil), ",")...),
+		cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.bootstrap(nil), ",")...), kgo.KeepControlRecords(),
 			kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {p: kgo.NewOffset().At(0)}}))
 		if err != nil {
 			c.t.Fatal(err)
@@ -211,6 +211,9 @@ func (c *cluster) readNamed(topic string, name func(value string) string) stored
 					c.t.Errorf("%s/%d: offset %d follows %d", topic, p, r.Offset, next-1)
 				}
 				next = r.Offset + 1
+				if r.Attrs.IsControl() {
+					return
+				}
 				name := name(string(r.Value))
 				if len(k.positions[name]) == 0 {
 					k.order = append(k.order, name)

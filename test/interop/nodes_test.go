@@ -49,6 +49,7 @@ type node struct {
 	mqtt                         string   // its address for MQTT clients; empty: none
 	group                        string   // folder of its control group, empty if it has none
 	listensEverywhere            bool     // It has the default ports on all its addresses, and clients reach it at ip.
+	joinedAt                     string   // The other nodes join this address. If it is empty, they join gossip.
 	addr                         nodeproc.Addresses
 	proc                         *nodeproc.Process // the last run; nil before the first
 }
@@ -83,7 +84,7 @@ func startNodes(t *testing.T, size int, change func(i int, n *node)) *cluster {
 		}
 		change(i, n)
 		c.nodes = append(c.nodes, n)
-		join = append(join, "--join", n.gossip)
+		join = append(join, "--join", cmp.Or(n.joinedAt, n.gossip))
 	}
 	t.Cleanup(func() {
 		for _, n := range c.nodes {
@@ -91,22 +92,26 @@ func startNodes(t *testing.T, size int, change func(i int, n *node)) *cluster {
 			n.checkLog(t)
 		}
 	})
-	var seeds []string
 	for _, n := range c.nodes {
 		n.args = append(append(n.args, "--bootstrap-expect", strconv.Itoa(size)), join...)
 		n.launch(t)
 	}
 	for _, n := range c.nodes {
 		n.awaitReady(t)
-		seeds = append(seeds, n.addr.Kafka)
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(seeds...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cl.Close)
-	c.cl, c.adm = cl, kadm.NewClient(cl)
+	c.connect()
 	return c
+}
+
+// connect gives the cluster a new observing client, which knows the nodes' present addresses.
+func (c *cluster) connect() {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.bootstrap(nil), ",")...))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(cl.Close)
+	c.cl = cl
+	c.adm = kadm.NewClient(cl)
 }
 
 func scratch(t *testing.T) string {

@@ -46,12 +46,22 @@ func (s *troubledSite) startMeters() {
 	s.startScripts("Paho", libraries["paho"], "meter.py")
 	s.startScripts("MQTT.js", libraries["mqttjs"], "meter.mjs")
 	s.startMosquittoTools()
-	s.startKafkaMeter("librdkafka", libraries["confluent"])
-	s.startKafkaMeter("Java", libraries["java"])
-	s.startKafkaMeter("kafka-python", libraries["kafka-python"])
-	s.startKafkaMeter("franz-go", libraries["kgo"])
+	bootstrap := strings.Join(s.knownHosts(), ":9092,") + ":9092"
+	s.startKafkaMeter("librdkafka", libraries["confluent"], bootstrap, readingTopic)
+	s.startKafkaMeter("Java", libraries["java"], bootstrap, readingTopic)
+	python := libraries["kafka-python"]
+	python.login = []string{"METADATA_FIRST=1"}
+	s.startKafkaMeter("kafka-python", python, bootstrap, readingTopic)
+	s.startKafkaMeter("franz-go", libraries["kgo"], bootstrap, readingTopic)
 	s.startEdgectl()
 	s.startGoClient()
+	if !s.trouble.usesDHCP {
+		return
+	}
+	s.startKafkaMeter("franz-go, proxied", libraries["kgo"], s.c.nodes[0].door, readingTopic)
+	transactional := libraries["java"]
+	transactional.login = []string{"PRODUCER_SETTINGS=transactional.id=meter", "ISOLATION_LEVEL=read_committed"}
+	s.startKafkaMeter("Java, transactions", transactional, bootstrap, transactionTopic)
 }
 
 func (s *troubledSite) addMeter(m meter) *meter {
@@ -77,7 +87,7 @@ func (s *troubledSite) startScripts(library string, j testedClient, script strin
 	j.argv = []string{j.argv[0], script}
 	for _, v := range mqttVariants() {
 		m := s.addMQTTMeter(library, v)
-		m.sender = j.run(s.t, s.c.nodes[0].ip, m.prefix, v.version, v.session, v.qos)
+		m.sender = j.run(s.t, s.knownAs(s.c.nodes[0]), m.prefix, v.version, v.session, v.qos)
 		m.receiver = m.sender
 		// Interpreters that start all at once would starve the nodes of the other troubles.
 		eventually(s.t, m.name+" connects", func() error {
@@ -100,7 +110,7 @@ func (s *troubledSite) startMosquittoTools() {
 		m := s.addMQTTMeter("mosquitto", v)
 		command := func(tool string, more ...string) []string {
 			version := strings.ReplaceAll(v.version, ".", "")
-			line := []string{tool, "-h", s.c.nodes[0].ip, "-t", m.prefix, "-V", version, "-q", v.qos}
+			line := []string{tool, "-h", s.knownAs(s.c.nodes[0]), "-t", m.prefix, "-V", version, "-q", v.qos}
 			if v.isPersistent() {
 				line = append(line, "-c", "-i", m.prefix+tool)
 			}
@@ -145,12 +155,12 @@ func (m *meter) translateMosquittoPub(line string) []string {
 }
 
 // startKafkaMeter runs a producer, and the only member of a group.
-func (s *troubledSite) startKafkaMeter(name string, j testedClient) {
+func (s *troubledSite) startKafkaMeter(name string, j testedClient, bootstrap, topic string) {
 	m := s.addMeter(meter{
-		name: name, topic: readingTopic, takesKeys: true, isIdempotent: j.modes[0].once, missesNothing: true,
+		name: name, topic: topic, takesKeys: true, isIdempotent: j.modes[0].once, missesNothing: true,
 	})
-	m.sender = j.run(s.t, "produce", s.c.bootstrap(nil), readingTopic, driver.Default, "default")
-	m.receiver = j.run(s.t, "consume", s.c.bootstrap(nil), readingTopic, m.prefix)
+	m.sender = j.run(s.t, "produce", bootstrap, topic, driver.Default, "default")
+	m.receiver = j.run(s.t, "consume", bootstrap, topic, m.prefix)
 }
 
 func (s *troubledSite) startEdgectl() {
@@ -160,7 +170,7 @@ func (s *troubledSite) startEdgectl() {
 	})
 	edgectl := []string{filepath.Join(filepath.Dir(edged(s.t)), "edgectl")}
 	for _, n := range s.c.nodes {
-		edgectl = append(edgectl, "--node", n.ip)
+		edgectl = append(edgectl, "--node", s.knownAs(n))
 	}
 	produce := []string{"produce", readingTopic, "--key", m.prefix}
 	consume := []string{"consume", readingTopic, "--follow", "--format", `rec %p %o %v\n`}
@@ -183,12 +193,8 @@ func (s *troubledSite) startGoClient() {
 	m := s.addMeter(meter{
 		name: "Go client", topic: readingTopic, takesKeys: true, isIdempotent: true, missesNothing: true,
 	})
-	var ips []string
-	for _, n := range s.c.nodes {
-		ips = append(ips, n.ip)
-	}
-	m.sender = goWriter(s.t, ips).program
-	m.receiver = s.goReader(ips)
+	m.sender = goWriter(s.t, s.knownHosts()).program
+	m.receiver = s.goReader(s.knownHosts())
 }
 
 // goReader follows the readings until its first error, or until the end of the test.

@@ -161,6 +161,20 @@ func (m *meter) checkStored(tr trouble, answers meterAnswers, log storedTopic) {
 	}
 }
 
+// checkGivesNothingUpFrom finds a sender that has gone on with only some of its partitions.
+func (m *meter) checkGivesNothingUpFrom(first int64, answers meterAnswers) {
+	if m.topic == mqttLog {
+		return
+	}
+	late := 0
+	for _, failure := range answers.failed {
+		if isFrom(first, failure) {
+			late++
+		}
+	}
+	m.count(late, "given up after the trouble", true)
+}
+
 // count notes what has happened to some readings, if to any.
 func (m *meter) count(readings int, what string, isFault bool) {
 	if readings == 0 {

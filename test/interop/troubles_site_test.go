@@ -28,22 +28,27 @@ const (
 	// aftermathLasts is how long the clients are watched after they have all gone on.
 	aftermathLasts = 10 * time.Second
 	switchIsOffFor = time.Minute
+	// transactionTopic stores the readings that are written in transactions.
+	transactionTopic = "transactions"
 )
 
 // troubledSite is nodes with a slow card and a network namespace each, and the meters that write to them. The MQTT
 // clients know only the first node, and the other clients know all nodes. Until the end of the test, one goroutine
 // hands readings to the meters.
 type troubledSite struct {
-	t      *testing.T
-	c      *cluster
-	cards  map[*node]*card.Card
-	meters []*meter
+	t       *testing.T
+	c       *cluster
+	cards   map[*node]*card.Card
+	meters  []*meter
+	trouble trouble
+	// hosts is the file with the names of the nodes, if they use DHCP.
+	hosts string
 	// taken counts the readings of each meter. It is the number of the next reading.
 	taken atomic.Int64
 }
 
 // startTroubledSite returns when all meters send and receive.
-func startTroubledSite(t *testing.T, nodes int) *troubledSite {
+func startTroubledSite(t *testing.T, tr trouble) *troubledSite {
 	// The start of the clients takes most of a site's CPU time, so the sites start in turn.
 	dir, err := cache()
 	if err != nil {
@@ -52,16 +57,23 @@ func startTroubledSite(t *testing.T, nodes int) *troubledSite {
 	unlock := lockFile(t, filepath.Join(dir, "troubles.lock"))
 	defer unlock()
 
-	s := &troubledSite{t: t, cards: map[*node]*card.Card{}}
-	s.c = startNodes(t, nodes, func(i int, n *node) {
+	s := &troubledSite{t: t, trouble: tr, cards: map[*node]*card.Card{}}
+	s.c = startNodes(t, tr.nodes, func(i int, n *node) {
 		plugIn(t, i, n)
 		n.listensEverywhere = true
+		if tr.usesDHCP {
+			s.useDHCP(i, n)
+		}
 		s.insertCard(n)
 	})
 	const defaultReplicas = -1
 	_, err = s.c.adm.CreateTopic(t.Context(), meterPartitions, defaultReplicas, nil, readingTopic)
 	s.must(err)
 	s.c.awaitLed(readingTopic)
+	if tr.usesDHCP {
+		s.c.createTopic(transactionTopic, meterPartitions)
+		s.must(s.awaitForwarding())
+	}
 	s.startMeters()
 	var feeder sync.WaitGroup
 	feeder.Go(s.takeReadings)
@@ -144,9 +156,8 @@ func (s *troubledSite) restartEach() {
 	}
 }
 
-// cutPower cuts the power of all nodes, but not of the clients. The node of the MQTT clients boots first.
-func (s *troubledSite) cutPower() {
-	const bootsApart = 15 * time.Second
+// powerOff cuts the power of all nodes, but not of the clients. The cards are then ready for the next boot.
+func (s *troubledSite) powerOff() {
 	// A machine without power closes no connection.
 	s.setCables("down")
 	for _, n := range s.c.nodes {
@@ -162,6 +173,12 @@ func (s *troubledSite) cutPower() {
 		c.Power()
 		s.must(c.Mount(mountPoint(n)))
 	}
+}
+
+// cutPower cuts the power of all nodes, and brings it back. The node of the MQTT clients boots first.
+func (s *troubledSite) cutPower() {
+	const bootsApart = 15 * time.Second
+	s.powerOff()
 	for i, n := range s.c.nodes {
 		if i > 0 {
 			s.pass(bootsApart)

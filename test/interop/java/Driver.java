@@ -15,8 +15,10 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.PartitionInfo;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.TimeoutException;
 import org.apache.kafka.common.errors.WakeupException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
@@ -76,18 +78,52 @@ public class Driver {
         }
         p.load(new java.io.StringReader(System.getenv().getOrDefault("PRODUCER_SETTINGS", "").replace(' ', '\n')));
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(p)) {
+            boolean isTransactional = p.containsKey("transactional.id");
+            if (isTransactional) {
+                producer.initTransactions();
+            }
             String line;
             var in = new java.io.BufferedReader(new java.io.InputStreamReader(System.in, StandardCharsets.UTF_8));
             while ((line = in.readLine()) != null) {
                 int space = line.indexOf(' ');
                 String value = line.substring(space + 1);
-                producer.send(new ProducerRecord<>(topic, line.substring(0, space), value), (kept, err) -> {
+                var record = new ProducerRecord<>(topic, line.substring(0, space), value);
+                if (isTransactional) {
+                    transact(producer, record);
+                    continue;
+                }
+                producer.send(record, (kept, err) -> {
                     if (err == null) {
                         say("ack " + value + " " + kept.partition() + " " + kept.offset());
                     } else {
                         say("fail " + value + " " + err);
                     }
                 });
+            }
+        }
+    }
+
+    /** Writes a record in a transaction of its own. After a fatal error the abort throws. */
+    static void transact(KafkaProducer<String, String> producer, ProducerRecord<String, String> record) {
+        producer.beginTransaction();
+        try {
+            producer.send(record);
+            repeatAfterTimeouts(producer::commitTransaction);
+            say("ack " + record.value() + " -1 -1");
+        } catch (KafkaException e) {
+            say("fail " + record.value() + " " + e);
+            repeatAfterTimeouts(producer::abortTransaction);
+        }
+    }
+
+    /** A timeout leaves the outcome of a commit or an abort open, and the client then allows only the same call. */
+    static void repeatAfterTimeouts(Runnable call) {
+        while (true) {
+            try {
+                call.run();
+                return;
+            } catch (TimeoutException e) {
+                System.err.println(e);
             }
         }
     }
@@ -119,7 +155,8 @@ public class Driver {
         if (!alone) {
             p.put("group.id", group);
         }
-        Map.of("GROUP_PROTOCOL", "group.protocol", "GROUP_ASSIGNOR", "group.remote.assignor", "GROUP_INSTANCE", "group.instance.id")
+        Map.of("GROUP_PROTOCOL", "group.protocol", "GROUP_ASSIGNOR", "group.remote.assignor",
+                "GROUP_INSTANCE", "group.instance.id", "ISOLATION_LEVEL", "isolation.level")
             .forEach((variable, setting) -> {
                 if (System.getenv(variable) != null) {
                     p.put(setting, System.getenv(variable));

@@ -1,6 +1,8 @@
 """Drives kafka-python; the command line is that of the Go package driver.
 
 SPEAKS names an older release of Kafka, as which the client then takes the nodes.
+With METADATA_FIRST a consumer learns its topic before it joins its group. Otherwise it may have to join twice, and on a
+busy machine it can fall silent after the second join.
 """
 import logging
 import os
@@ -58,6 +60,8 @@ def produce(bootstrap, topic, mode, codec):
 def consume(bootstrap, topic, group):
     consumer = KafkaConsumer(
         topic, auto_offset_reset="earliest", group_id=None if group == "-" else group, **common(bootstrap))
+    if "METADATA_FIRST" in os.environ:
+        consumer.partitions_for_topic(topic)
     ended = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.read(), ended.set()), daemon=True).start()
     while not ended.is_set():
