@@ -56,6 +56,10 @@ func (s *troubledSite) useDHCP(i int, n *node) {
 		n.door = hostName(n) + proxyPort
 		n.args = append(n.args, "--kafka-listener", "door="+proxyPort+"/"+n.door, "--kafka-proxy", "door")
 	}
+	if s.trouble.clientsKnowNames {
+		// Java and kafka-python keep to the advertised hosts for minutes, whatever names they have started with.
+		n.args = append(n.args, "--kafka-advertise", hostName(n)+":9092")
+	}
 	n.gossip = ":7946"
 	n.joinedAt = hostName(n) + n.gossip
 	s.registerName(n)

@@ -78,21 +78,16 @@ public class Driver {
         }
         p.load(new java.io.StringReader(System.getenv().getOrDefault("PRODUCER_SETTINGS", "").replace(' ', '\n')));
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(p)) {
-            boolean isTransactional = p.containsKey("transactional.id");
-            if (isTransactional) {
-                producer.initTransactions();
-            }
             String line;
             var in = new java.io.BufferedReader(new java.io.InputStreamReader(System.in, StandardCharsets.UTF_8));
+            if (p.containsKey("transactional.id")) {
+                produceInTransactions(producer, topic, in);
+                return;
+            }
             while ((line = in.readLine()) != null) {
                 int space = line.indexOf(' ');
                 String value = line.substring(space + 1);
-                var record = new ProducerRecord<>(topic, line.substring(0, space), value);
-                if (isTransactional) {
-                    transact(producer, record);
-                    continue;
-                }
-                producer.send(record, (kept, err) -> {
+                producer.send(new ProducerRecord<>(topic, line.substring(0, space), value), (kept, err) -> {
                     if (err == null) {
                         say("ack " + value + " " + kept.partition() + " " + kept.offset());
                     } else {
@@ -103,15 +98,31 @@ public class Driver {
         }
     }
 
-    /** Writes a record in a transaction of its own. After a fatal error the abort throws. */
-    static void transact(KafkaProducer<String, String> producer, ProducerRecord<String, String> record) {
+    /** Each transaction takes all lines that wait, so that the producer catches up after a pause. */
+    static void produceInTransactions(KafkaProducer<String, String> producer, String topic, java.io.BufferedReader in)
+            throws java.io.IOException {
+        repeatAfterTimeouts(producer::initTransactions);
+        List<ProducerRecord<String, String>> records = new ArrayList<>();
+        String line;
+        while ((line = in.readLine()) != null) {
+            String[] keyAndValue = line.split(" ", 2);
+            records.add(new ProducerRecord<>(topic, keyAndValue[0], keyAndValue[1]));
+            if (!in.ready()) {
+                transact(producer, records);
+                records.clear();
+            }
+        }
+    }
+
+    /** Writes records in one transaction. After a fatal error the abort throws. */
+    static void transact(KafkaProducer<String, String> producer, List<ProducerRecord<String, String>> records) {
         producer.beginTransaction();
         try {
-            producer.send(record);
+            records.forEach(r -> producer.send(r));
             repeatAfterTimeouts(producer::commitTransaction);
-            say("ack " + record.value() + " -1 -1");
+            records.forEach(r -> say("ack " + r.value() + " -1 -1"));
         } catch (KafkaException e) {
-            say("fail " + record.value() + " " + e);
+            records.forEach(r -> say("fail " + r.value() + " " + e));
             repeatAfterTimeouts(producer::abortTransaction);
         }
     }
