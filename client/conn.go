@@ -326,6 +326,10 @@ func (cn *conn) readLoop(r *bufio.Reader) {
 			cn.peer.answered()
 			request.done(resp, nil)
 		}
+		if cn.hasLostAddress(resp.Err) {
+			cn.fail(&ConnError{cn.peer.addr, errAddressMoved})
+			return
+		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/client"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -133,5 +134,23 @@ func TestRouter_reachesALeaderAtTheAddressOfANodeThatIsOff(t *testing.T) {
 		s.nodes = s.nodes[1:]
 		s.give(t, map[string]string{s.nodes[0].Addrs().Native: free})
 		s.writeEveryWay(t)
+	})
+}
+
+// The client's connections outlast their addresses here, as they do on the Unix socket.
+func TestClient_leavesAConnectionWhoseAddressHasMoved(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		s := startDHCPSite(t)
+		a, b := s.nodes[0].Addrs().Native, s.nodes[1].Addrs().Native
+		dial := func(_ context.Context, addr string) (net.Conn, error) { return dialAt(s.listenerAt(addr)) }
+		cl := native(t, client.Config{Nodes: []string{a}, Dial: dial})
+		for _, given := range []map[string]string{nil, {a: b, b: a}} {
+			s.give(t, given)
+			for _, leader := range s.nodes {
+				leadOn(t, s.nodes, "one", leader)
+				noErrors(t, errorOf(cl.Offsets(within(t), "one", 0, 0)))
+			}
+		}
 	})
 }

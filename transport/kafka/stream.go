@@ -107,7 +107,8 @@ func (s *stream) partition(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic
 		s.skip(int32(size))
 		out.Default()
 		out.Partition = in.Partition
-		s.answerPartition(t.Topic, out, unwritten(fmt.Errorf("a batch of %d bytes is more than the topic takes (max.message.bytes): %w", size, record.ErrTooLarge)))
+		const format = "a batch of %d bytes is more than the topic takes (max.message.bytes): %w"
+		s.answerPartition(t.Topic, out, unwritten(fmt.Errorf(format, size, record.ErrTooLarge)))
 		return
 	}
 	weight := min(size, s.roomSize)
