@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"slices"
 	"sync"
@@ -69,10 +70,15 @@ func (c *conn) setTimerLocked(d time.Duration, f func()) {
 
 // closeWrite tells the client that nothing more comes.
 func (c *conn) closeWrite() {
-	if half, ok := transport.Unwrap(c.nc).(interface{ CloseWrite() error }); ok {
+	halfClose(c.nc)
+	close(c.flushed)
+}
+
+// halfClose closes the sending direction of a TCP or TLS connection.
+func halfClose(nc net.Conn) {
+	if half, ok := transport.Unwrap(nc).(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 	}
-	close(c.flushed)
 }
 
 // closeSocket waits until the output is written, and reads what the client still sends. A socket that is closed with
@@ -85,6 +91,9 @@ func (c *conn) closeSocket() {
 	defer t.Stop()
 	select {
 	case <-c.flushed:
+		if ws, isWebSocket := c.nc.(*webSocketConn); isWebSocket {
+			ws.endOutput() // This write may block, so closeWrite cannot do it under the lock.
+		}
 	case <-t.C:
 	case <-c.srv.ctx.Done():
 	}

@@ -1,9 +1,12 @@
 package mqtt_test
 
 import (
+	"bufio"
 	"context"
 	"testing"
 	"time"
+
+	"golang.org/x/net/websocket"
 
 	"edged/internal/mqtt/mqttmsg"
 	serving "edged/mqtt"
@@ -96,5 +99,35 @@ func TestStop_finishesTheQoS2ExchangesThatHaveBegun(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestWebSocket_learnsOfAPlainCloseWhileItSends(t *testing.T) {
+	n := startNodes(t, 1)[0]
+	ws, err := websocket.Dial("ws://"+n.Addrs().MQTT+"/mqtt", "mqtt", "http://127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = ws.Close() }()
+	ws.PayloadType = websocket.BinaryFrame
+	d := &device{nc: ws, r: bufio.NewReader(ws)}
+	d.says(t, "twin", "connect")
+	d.says(t, "twin", "subscribe", "t")
+	if got := d.next() + ", " + d.next(); got != "connack session=0 code=0, suback id=1 codes=[0]" {
+		t.Fatal(got)
+	}
+	// A client of MQTT 3.1.1 gets no DISCONNECT. The node reads on for 10 s while that client sends.
+	reading := d.packet("twin", "publish", []string{"unread", "x"})
+	go func() {
+		for range time.Tick(100 * time.Millisecond) {
+			if _, err := ws.Write(reading); err != nil {
+				return
+			}
+		}
+	}()
+	connected(t, n, "twin")
+	began := time.Now()
+	if got := d.next(); got != "closed" || time.Since(began) > 5*time.Second {
+		t.Errorf("after %v the client gets %s", time.Since(began), got)
 	}
 }

@@ -118,6 +118,17 @@ func (c *webSocketConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// endOutput tells the client that nothing more comes, and leaves the connection open for reading. The library cannot do
+// that. A client that has got no DISCONNECT would otherwise send on until Close.
+func (c *webSocketConn) endOutput() {
+	const normalClosure = "\x88\x02\x03\xe8"
+	_ = c.SetWriteDeadline(time.Now().Add(closeFrameTimeout)) // After any failure the client sees Close instead.
+	c.frames.Lock()
+	defer c.frames.Unlock()
+	_, _ = io.WriteString(c.Conn, normalClosure)
+	halfClose(c.Conn)
+}
+
 // Close sends a close frame, unless a write is in progress, and closes the socket. It does not wait for the client's
 // close frame.
 func (c *webSocketConn) Close() error {

@@ -151,6 +151,24 @@ func TestLease_endsAfterTheAnswersInHand(t *testing.T) {
 	}
 }
 
+// halfClosable stands in for TCP's half-close, which the virtual network lacks.
+type halfClosable struct{ net.Conn }
+
+func (c halfClosable) CloseWrite() error { return c.Close() }
+
+func connectHalfClosable(t *testing.T, n *testNode) *device {
+	t.Helper()
+	ln, err := n.bindSocket(t.Context(), "127.0.0.1:0")
+	noErrors(t, err)
+	defer func() { noErrors(t, ln.Close()) }()
+	go func() {
+		if nc, err := ln.Accept(); err == nil {
+			n.mqtt.srv.Handle(halfClosable{nc})
+		}
+	}()
+	return dialDeviceAt(t, ln.Addr().String(), "idle", false)
+}
+
 func TestLease_endsAtOnceWithNothingInHand(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
@@ -158,7 +176,7 @@ func TestLease_endsAtOnceWithNothingInHand(t *testing.T) {
 		n := nodes[0]
 		h := holdAt(t, n)
 		noErrors(t, kafkaWriter(t, n, "")("idle"))
-		idle := connectDevice(t, n, "idle")
+		idle := connectHalfClosable(t, n)
 		stream := dialUntilEnd(t, n.Addrs().HTTP)
 		const follow = "GET /topics/one/records HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n"
 		noErrors(t, errorOf(io.WriteString(stream, follow)))
