@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"edged/internal/base/late"
 	"edged/internal/base/nearest"
 	"edged/internal/cluster/known"
+	"edged/internal/cluster/routes"
 	"edged/record"
 )
 
@@ -45,7 +47,12 @@ func (n *Node) mustAwaitCatchUp(nc net.Conn) bool {
 	default:
 	}
 	isMember := !n.ident.Get().Cluster.IsZero()
-	if !isMember || isOnThisMachine(nearest.ClientAt(nc.LocalAddr().String(), nc.RemoteAddr().String())) {
+	client := nearest.ClientAt(nc.LocalAddr().String(), nc.RemoteAddr().String())
+	if !isMember || isOnThisMachine(client) {
+		return false
+	}
+	machine, _ := routes.MachineAddresses() // After an error the client waits like any other.
+	if isInContainer(client.Remote, machine) {
 		return false
 	}
 	n.knows.catchUp.beginOnce.Do(func() {
@@ -90,5 +97,16 @@ func isOnThisMachine(client nearest.Client) bool {
 	return slices.ContainsFunc(own, func(a net.Addr) bool {
 		prefix, err := netip.ParsePrefix(a.String())
 		return err == nil && prefix.Addr() == from
+	})
+}
+
+// containerBridge matches only the names that Docker and Podman give. A bridge such as br-lan leads to other machines.
+var containerBridge = regexp.MustCompile(`^((docker|podman|cni-podman)[0-9]+|br-[0-9a-f]{12})$`)
+
+// isInContainer reports whether a client runs in a container on this machine. Such a client does not show that the
+// network is up, and must not use up the wait.
+func isInContainer(client netip.Addr, machine []nearest.Address) bool {
+	return slices.ContainsFunc(machine, func(a nearest.Address) bool {
+		return containerBridge.MatchString(a.Interface) && a.Prefix.Contains(client)
 	})
 }

@@ -171,7 +171,7 @@ func (n *Node) shutKafkaUntilKnown() {
 	}
 	for _, l := range n.ports.kafka {
 		if err := l.ln.port.Reopen(); err != nil {
-			n.log.Error("the Kafka port does not open again; the node keeps trying", "setting", l.ln.setting, "err", err)
+			n.log.Error("the Kafka port does not reopen; the node keeps trying", "setting", l.ln.setting, "err", err)
 		}
 	}
 }
