@@ -277,17 +277,32 @@ func (c *Client) pickLocked(from []string, avoid []string) string {
 		return node.Addr
 	}
 	c.mu.next++
-	for _, strict := range []bool{true, false} {
-		for i := range from {
-			addr := from[(c.mu.next+i)%len(from)]
-			p := c.mu.peers[addr]
-			if slices.Contains(avoid, addr) || (strict && p != nil && p.failedWithin(failurePause)) {
-				continue
-			}
+	var longestAgo *peer
+	for i := range from {
+		addr := from[(c.mu.next+i)%len(from)]
+		p := c.mu.peers[addr]
+		switch {
+		case slices.Contains(avoid, addr):
+		case p == nil || !p.failedWithin(failurePause):
 			return addr
+		case longestAgo == nil || p.failedAt().Before(longestAgo.failedAt()):
+			longestAgo = p
 		}
 	}
+	if longestAgo != nil { // All requests share the counter, so by the counter alone a node might never get its turn.
+		return longestAgo.addr
+	}
 	return from[c.mu.next%len(from)]
+}
+
+// areSilent reports whether the dials to all these addresses have lately failed slowly.
+func (c *Client) areSilent(addrs []string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !slices.ContainsFunc(addrs, func(addr string) bool {
+		p := c.mu.peers[addr]
+		return p == nil || !p.failedWithin(0)
+	})
 }
 
 // Metadata describes the cluster and the named topics; nil is all of them. It updates the cached leaders.

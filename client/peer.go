@@ -164,6 +164,13 @@ func (p *peer) failedWithin(d time.Duration) bool {
 	return !p.mu.failed.IsZero() && time.Since(p.mu.failed) < max(d, min(slowFailureFactor*p.mu.dialTook, maxFailurePause))
 }
 
+// failedAt returns when a dial or a connection last failed.
+func (p *peer) failedAt() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.failed
+}
+
 func (p *peer) isConnected() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -293,7 +293,7 @@ func (r *leaderRoute) next(ctx context.Context) (string, error) {
 	case !known:
 		return "", fmt.Errorf("%v: %w", r.tp, record.ErrUnknownPartition)
 	case addr != "":
-	case r.attempts%(len(replicas)+1) < len(replicas): // each replica once, then any node
+	case r.asksReplica(replicas):
 		addr = r.c.pickFrom(replicas, r.tried)
 	default:
 		addr = r.c.pick(r.tried)
@@ -301,6 +301,19 @@ func (r *leaderRoute) next(ctx context.Context) (string, error) {
 	r.attempts++
 	r.tried = addr
 	return addr, nil
+}
+
+// asksReplica reports whether the next attempt goes to a replica: each replica once, and then any node. If no replica
+// answers a dial, the nodes may have new addresses, which only a configured name leads to. The shares then swap.
+func (r *leaderRoute) asksReplica(replicas []string) bool {
+	if len(replicas) == 0 {
+		return false
+	}
+	isLastTurn := r.attempts%(len(replicas)+1) == len(replicas)
+	if r.c.areSilent(replicas) {
+		return isLastTurn
+	}
+	return !isLastTurn
 }
 
 func (r *leaderRoute) failed(ctx context.Context, addr string, err error) retryAction {

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -137,7 +138,7 @@ func TestRouter_reachesALeaderAtTheAddressOfANodeThatIsOff(t *testing.T) {
 	})
 }
 
-// The client's connections outlast their addresses here, as they do on the Unix socket.
+// The client's connection to its first node outlasts the address, as it does on the Unix socket.
 func TestClient_leavesAConnectionWhoseAddressHasMoved(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
@@ -145,12 +146,60 @@ func TestClient_leavesAConnectionWhoseAddressHasMoved(t *testing.T) {
 		a, b := s.nodes[0].Addrs().Native, s.nodes[1].Addrs().Native
 		dial := func(_ context.Context, addr string) (net.Conn, error) { return dialAt(s.listenerAt(addr)) }
 		cl := native(t, client.Config{Nodes: []string{a}, Dial: dial})
-		for _, given := range []map[string]string{nil, {a: b, b: a}} {
-			s.give(t, given)
-			for _, leader := range s.nodes {
-				leadOn(t, s.nodes, "one", leader)
-				noErrors(t, errorOf(cl.Offsets(within(t), "one", 0, 0)))
-			}
+		leadOn(t, s.nodes, "one", s.nodes[0])
+		noErrors(t, errorOf(cl.Offsets(within(t), "one", 0, 0)))
+		s.give(t, map[string]string{a: b, b: a})
+		leadOn(t, s.nodes, "one", s.nodes[1])
+		noErrors(t, errorOf(cl.Offsets(within(t), "one", 0, 0)))
+	})
+}
+
+func TestClient_findsTheNodesByTheirNamesInANewSubnet(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		s := startDHCPSite(t)
+		names := []string{"pi1:7400", "pi2:7400", "pi3:7400"}
+		moved := map[string]string{}
+		var former []string
+		for i, n := range s.nodes {
+			former = append(former, n.Addrs().Native)
+			moved[former[i]] = fmt.Sprint("127.0.0.1:", 7001+i)
 		}
+		oldSubnet, endOldSubnet := context.WithCancel(t.Context())
+		defer endOldSubnet()
+		hasMoved := make(chan struct{})
+		var clients sync.WaitGroup
+		for i := range 20 {
+			backAt := time.Now().Add(time.Duration(20+i) * time.Second)
+			dial := func(ctx context.Context, addr string) (net.Conn, error) {
+				isOld := oldSubnet.Err() == nil
+				if !isOld && (time.Now().Before(backAt) || slices.Contains(former, addr)) {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				if at := slices.Index(names, addr); at >= 0 {
+					addr = former[at]
+				}
+				nc, err := dialAt(s.listenerAt(addr))
+				if err == nil && isOld {
+					context.AfterFunc(oldSubnet, func() { _ = nc.Close() })
+				}
+				return nc, err
+			}
+			cl := native(t, client.Config{Nodes: names, Dial: dial})
+			noErrors(t, errorOf(cl.Offsets(within(t), "one", 0, 0)))
+			clients.Go(func() {
+				<-hasMoved
+				ctx, cancel := context.WithDeadline(t.Context(), backAt.Add(15*time.Second))
+				defer cancel()
+				if _, err := cl.Offsets(ctx, "one", 0, 0); err != nil {
+					t.Errorf("client %d, %v after the network's return: %v", i, time.Since(backAt), err)
+				}
+			})
+		}
+		endOldSubnet()
+		s.give(t, moved)
+		close(hasMoved)
+		clients.Wait()
 	})
 }
