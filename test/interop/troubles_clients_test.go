@@ -61,11 +61,7 @@ func (s *troubledSite) startMeters() {
 	s.startKafkaMeter("franz-go, proxied", libraries["kgo"], s.c.nodes[0].door, readingTopic)
 	transactional := libraries["java"]
 	transactional.login = []string{"PRODUCER_SETTINGS=transactional.id=meter", "ISOLATION_LEVEL=read_committed"}
-	m := s.startKafkaMeter("Java, transactions", transactional, bootstrap, transactionTopic)
-	if s.trouble.clientsKnowNames {
-		// Java's waits at the addresses that are gone can add up to more than transaction.timeout.ms.
-		m.excuse = "the producer has ended"
-	}
+	s.startKafkaMeter("Java, transactions", transactional, bootstrap, transactionTopic)
 }
 
 func (s *troubledSite) addMeter(m meter) *meter {
@@ -159,13 +155,12 @@ func (m *meter) translateMosquittoPub(line string) []string {
 }
 
 // startKafkaMeter runs a producer, and the only member of a group.
-func (s *troubledSite) startKafkaMeter(name string, j testedClient, bootstrap, topic string) *meter {
+func (s *troubledSite) startKafkaMeter(name string, j testedClient, bootstrap, topic string) {
 	m := s.addMeter(meter{
 		name: name, topic: topic, takesKeys: true, isIdempotent: j.modes[0].once, missesNothing: true,
 	})
 	m.sender = j.run(s.t, "produce", bootstrap, topic, driver.Default, "default")
 	m.receiver = j.run(s.t, "consume", bootstrap, topic, m.prefix)
-	return m
 }
 
 func (s *troubledSite) startEdgectl() {

@@ -40,11 +40,8 @@ type trouble struct {
 	failsReadings bool
 	// usesDHCP is true if the nodes are not told their addresses.
 	usesDHCP bool
-	// changesAddresses is true if a node gets another address. A client may then ignore its redirects.
+	// changesAddresses is true if a node gets another address. Only then may a client ignore its redirects.
 	changesAddresses bool
-	// leavesNodeSilent is true if some nodes serve while another has no power. kafka-python can then wait 30 s for that
-	// node's metadata, and ignores its redirects meanwhile.
-	leavesNodeSilent bool
 	// clientsKnowNames is true if the clients are told the names of the nodes, because all addresses will be gone.
 	clientsKnowNames bool
 	// isInShortRun is true for the trouble that CI runs.
@@ -63,8 +60,7 @@ var troubles = []trouble{
 		stopsWrites: true, failsReadings: true, usesDHCP: true, changesAddresses: true},
 	{name: "switch off", nodes: 3, happen: (*troubledSite).switchOff, stopsWrites: true, failsReadings: true},
 	{name: "no majority", nodes: 3, happen: (*troubledSite).separateNodes, stopsWrites: true, failsReadings: true},
-	{name: "power cut", nodes: 3, happen: (*troubledSite).cutPower, stopsWrites: true, failsReadings: true,
-		leavesNodeSilent: true},
+	{name: "power cut", nodes: 3, happen: (*troubledSite).cutPower, stopsWrites: true, failsReadings: true},
 	{name: "full card, single", nodes: 1, happen: (*troubledSite).fillCard, stopsWrites: true, failsReadings: true},
 	{name: "full card, 1 of 3", nodes: 3, happen: (*troubledSite).fillCard, failsReadings: true},
 	{name: "hung card, single", nodes: 1, happen: (*troubledSite).hangCard, stopsWrites: true},
@@ -178,8 +174,7 @@ func (s *troubledSite) reportIgnoredRedirects() {
 		}
 	}
 	cell := fmt.Sprint(len(found))
-	mayIgnoreRedirects := s.trouble.changesAddresses || s.trouble.leavesNodeSilent
-	if len(found) > 0 && !mayIgnoreRedirects {
+	if len(found) > 0 && !s.trouble.changesAddresses {
 		cell = "FAILED: " + cell
 		s.t.Errorf("no address has changed, but clients were sent away:\n%s", strings.Join(found, ""))
 	}

@@ -14,7 +14,7 @@ import (
 
 // A client is astray if it takes its connection to this node for a connection to another node. The Java client and
 // kafka-python keep the connection to a broker's former address (KAFKA-20394), which DHCP may have given to this node.
-// They learn the right leader from each redirect, and send the request here again. Only a close makes them dial anew.
+// They learn the right leader from each redirect, and send the request here again. Only a close makes them redial.
 //
 // For example, pi1 and pi2 swap addresses. At 0 s pi2 tells a producer that pi1 leads readings/0 in epoch 7. At 10 s
 // pi2 has to say the same on the same connection, and closes that connection after its answers.

@@ -64,7 +64,7 @@ func (p *Port) Reopen() error {
 	return err
 }
 
-// Close closes the Port for good.
+// Close closes the Port permanently.
 func (p *Port) Close() error {
 	p.mu.Lock()
 	p.isClosed = true
