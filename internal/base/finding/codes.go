@@ -24,12 +24,14 @@ const (
 	DevicesBehind   Code = "devices_behind"    // The list of devices has been behind for 30 s.
 	DiskFull        Code = "disk_full"         // The disk has no room for records.
 	DiskLostWrites  Code = "disk_lost_writes"  // The disk has lost synced writes in a power cut.
+	DiskLow         Code = "disk_low"          // Under 4 % and under 2 GiB of the disk are free.
 	DiskStalled     Code = "disk_stalled"      // A sync does not return.
 	DiskVolatile    Code = "disk_volatile"     // The data directory does not outlast a boot.
 	ForeignCluster  Code = "foreign_cluster"   // A node of another cluster has the same cluster name.
 	Gossip          Code = "gossip"            // Gossip has refused a member.
 	History         Code = "history"           // An old disk waits, or two nodes have different histories.
 	LeadersFlap     Code = "leaders_flap"      // A node has lost leadership 5 times in an hour by its disk or links.
+	LinkFlaps       Code = "link_flaps"        // A node has heard no peer for 3 s, 5 times in an hour.
 	Lockout         Code = "lockout"           // The removal of a stolen node is not finished.
 	Loss            Code = "loss"              // Records were deleted before their reader had them.
 	NoEffect        Code = "no_effect"         // A security setting cannot have its effect.

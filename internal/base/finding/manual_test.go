@@ -34,6 +34,7 @@ var remedies = map[Code]string{
 	"devices_behind":   "[Wait](devices.md#limits-and-corner-cases).",
 	"disk_full":        "[Free space](board.md#disk-space), or lower a size limit.",
 	"disk_lost_writes": "Replace the card.",
+	"disk_low":         "[Free space](board.md#disk-space).",
 	"disk_stalled":     "Check the [card](board.md#a-slow-or-failing-card), its cable and the power supply.",
 	"disk_volatile":    "Set `data-dir` to a directory on a disk.",
 	"foreign_cluster":  "Give one cluster another name, or pair the node with the cluster that you keep.",
@@ -45,6 +46,7 @@ var remedies = map[Code]string{
 	"leaderless": "Start the nodes that are away. If they are gone, " +
 		"[recover](operate.md#the-majority-is-lost).",
 	"leaders_flap": "Check its card or cable. The finding ends after 15 quiet minutes.",
+	"link_flaps":   "Check its cable or Wi-Fi.",
 	"lock_differs": "Give all nodes the same security settings.",
 	"lock_unknown": "Start or upgrade that node.",
 	"lockout": "Start the nodes that are away, so that the [removal](security.md#a-stolen-node) can " +
