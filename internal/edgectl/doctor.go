@@ -68,6 +68,9 @@ func (f *findings) addJudged(judged []finding.Finding, node record.NodeID, where
 		if x.Node != node {
 			continue
 		}
+		if x.Code == finding.DiskLow {
+			continue // checkDevice warns of that disk, from a tenth of free space on and with its figures.
+		}
 		if x.Severity != verdictOK && x.Do == "" {
 			x.Do = seeEvents
 		}
@@ -86,6 +89,7 @@ var checkNames = map[finding.Code]string{
 	finding.DiskStalled:      "disk",
 	finding.InternalUnwell:   "partitions",
 	finding.Leaderless:       "partitions",
+	finding.LinkFlaps:        "network",
 	finding.Network:          "network",
 	finding.NoMetadataLeader: "quorum",
 	finding.OpenPorts:        "ports",

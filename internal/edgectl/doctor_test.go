@@ -265,3 +265,20 @@ func TestDoctor_saysHowToKeepADiskOutOfTheOverlay(t *testing.T) {
 		t.Errorf("the advice is %q", do)
 	}
 }
+
+func TestDoctor_listsALowDiskOnce(t *testing.T) {
+	f := judged(wire.Status{}, nodeView{node: wire.Node{ID: 1, Alive: true}, desc: wire.NodeDescription{
+		DiskFree: 28 << 20,
+		Device:   wire.DeviceStatus{MemoryBudget: 1, DiskTotal: 1 << 30, WearDays: -1, ClockTrusted: true},
+		Findings: []finding.Finding{{Code: finding.DiskLow, Severity: finding.Warning, What: "the disk is low"}},
+	}})
+	var troubles []string
+	for _, x := range f.all {
+		if x.Severity != verdictOK {
+			troubles = append(troubles, string(x.Severity)+" "+x.check()+" "+x.What)
+		}
+	}
+	if len(troubles) != 1 || troubles[0] != "warning disk 28.0 MiB of 1.0 GiB free" {
+		t.Errorf("doctor lists %q", troubles)
+	}
+}

@@ -55,26 +55,28 @@ func (f Facts) CheckedPair() wire.Pair {
 func Cluster(facts Facts) []finding.Finding {
 	c := newCluster(facts)
 	absent := slices.Concat(c.cutOffNodes(), c.leaderless(), c.awayNodes())
-	reported, behind := splitOffBehind(c.runningNodes())
+	// A node still does all its work while its list of devices is behind or its disk is low. So these findings neither
+	// explain a missing replica nor come before the failure of another node.
+	reported, behind := splitOff(c.runningNodes(), finding.DevicesBehind)
+	reported, lowDisks := splitOff(reported, finding.DiskLow)
 	network := slices.Concat(c.brokenLinks(), c.probes())
 	nodesAreWell := len(absent) == 0 && len(Troubles(reported)) == 0 && !slices.ContainsFunc(network, isCut)
 	return slices.Concat(
 		c.pair(), absent, c.sharedAddress(), reported, behind, c.tooFewNodes(), c.metadataLeader(),
-		c.replication(nodesAreWell), network, c.openPorts(), c.backup(),
+		c.replication(nodesAreWell), network, lowDisks, c.openPorts(), c.backup(),
 	)
 }
 
-// splitOffBehind separates the findings about lists of devices that are behind. A healthy node that has just joined has
-// such a finding, which neither explains a missing replica nor comes before the failure of another node.
-func splitOffBehind(reported []finding.Finding) (others, behind []finding.Finding) {
-	for _, f := range reported {
-		if f.Code == finding.DevicesBehind {
-			behind = append(behind, f)
+// splitOff separates the findings with one code from the others.
+func splitOff(all []finding.Finding, code finding.Code) (others, withCode []finding.Finding) {
+	for _, f := range all {
+		if f.Code == code {
+			withCode = append(withCode, f)
 		} else {
 			others = append(others, f)
 		}
 	}
-	return others, behind
+	return others, withCode
 }
 
 // Troubles returns the findings that are not OK. The result is never nil.

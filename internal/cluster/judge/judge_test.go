@@ -159,3 +159,12 @@ func TestCluster_aListThatIsBehindHidesNoFailureAndNoCopy(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestCluster_aLowDiskNeitherHidesNorExplainsOtherTroubles(t *testing.T) {
+	low := []finding.Finding{{Code: finding.DiskLow, Severity: finding.Warning, What: "low"}}
+	got := sentences(threeNodes(wire.Status{Partitions: 1, UnderReplicated: 1},
+		wire.NodeDescription{Findings: low}, wire.NodeDescription{}, wire.NodeDescription{}))
+	if len(got) != 2 || !strings.Contains(got[0], "still being copied") || got[1] != "pi1: low" {
+		t.Errorf("%q", got)
+	}
+}

@@ -95,8 +95,9 @@ func (m *Manager) warn(r keep.Reach) {
 	}
 }
 
-// Findings returns, in sorted order, the warnings about limits that the owner never set.
-func (m *Manager) Findings() (found []finding.Finding) {
+// Findings returns, in sorted order, the warnings about a low disk and about limits that the owner never set.
+func (m *Manager) Findings() []finding.Finding {
+	found := m.lowDiskFindings()
 	m.warnings.mu.Lock()
 	defer m.warnings.mu.Unlock()
 	for _, w := range m.warnings.of {
