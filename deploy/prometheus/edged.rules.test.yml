@@ -10,7 +10,7 @@ tests:
       - {series: 'edged_leaderless{instance="pi1"}', values: 0x700 3 0x799}
       - {series: 'edged_peers_up{instance="pi1"}', values: 2x700 1x5 2x794}
       - {series: 'edged_pausing_links{instance="pi1"}', values: 0x700 1x10 0x789}
-      - {series: 'edged_leader_changes_total{instance="pi1"}', values: 0x700 30x799}
+      - {series: 'edged_leader_loss_occasions_total{instance="pi1"}', values: 0x700 1x799}
       - {series: 'edged_replicas{instance="pi1"}', values: 20x1500}
       - {series: 'edged_damaged_replicas_total{instance="pi1"}', values: 0x1500}
       - {series: 'edged_disk_full{instance="pi1"}', values: 0x1500}
@@ -40,7 +40,8 @@ tests:
       - {series: 'edged_leaderless{instance="pi2"}', values: 1x1500}
       - {series: 'edged_peers_up{instance="pi2"}', values: 2x1470 1x29}
       - {series: 'edged_pausing_links{instance="pi2"}', values: 2x1500}
-      - {series: 'edged_leader_changes_total{instance="pi2"}', values: 0+10x1500}
+      - {series: 'edged_leader_loss_occasions_total{instance="pi2"}', values: 0+1x1500}
+      - {series: 'edged_findings{instance="pi2",code="split",severity="failure"}', values: 1x1500}
       - {series: 'edged_replicas{instance="pi2"}', values: 20x1500}
       - {series: 'edged_damaged_replicas_total{instance="pi2"}', values: 1x1500}
       - {series: 'edged_repairs_total{instance="pi2"}', values: 1x1500}
@@ -69,6 +70,8 @@ tests:
         eval_time: 1490m
         exp_samples:
           - {labels: '{alertname="EdgedDown"}', value: 1}
+          - {labels: '{alertname="EdgedSiteDown"}', value: 1}
+          - {labels: '{alertname="EdgedFinding"}', value: 1}
           - {labels: '{alertname="EdgedNotReady"}', value: 1}
           - {labels: '{alertname="EdgedPartitionWithoutLeader"}', value: 1}
           - {labels: '{alertname="EdgedPeerAway"}', value: 1}
@@ -95,3 +98,95 @@ tests:
           - {labels: '{alertname="EdgedRecordsOnOneDisk"}', value: 1}
           - {labels: '{alertname="EdgedUpstreamFault"}', value: 1}
           - {labels: '{alertname="EdgedUpstreamRecordsMissing"}', value: 1}
+  - name: a dead site is one critical alert, and a dead node is none
+    interval: 1m
+    input_series:
+      - {series: 'up{job="edged",site="farm",instance="pi1"}', values: 0x10}
+      - {series: 'up{job="edged",site="farm",instance="pi2"}', values: 0x10}
+      - {series: 'up{job="edged",site="shop",instance="pi3"}', values: 0x10}
+      - {series: 'up{job="edged",site="shop",instance="pi4"}', values: 1x10}
+    promql_expr_test:
+      - expr: 'count without (alertstate) (ALERTS{alertstate="firing"})'
+        eval_time: 4m
+        exp_samples: []
+      - expr: 'count without (alertstate) (ALERTS{alertstate="firing",severity="critical"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="EdgedSiteDown",job="edged",site="farm",severity="critical"}', value: 1}
+  - name: only the link to the cloud may stall for three hours
+    interval: 1m
+    input_series:
+      - {series: 'edged_stalled_tasks{kind="upstream"}', values: 1x200}
+      - {series: 'edged_stalled_tasks{kind="retention"}', values: 1x200}
+      - {series: 'edged_findings{code="stalled",severity="failure"}', values: 2x200}
+    promql_expr_test:
+      - expr: 'count without (alertstate) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="EdgedTaskStalled",kind="retention",severity="warning"}', value: 1}
+      - expr: 'count without (alertstate) (ALERTS{alertstate="firing"})'
+        eval_time: 179m
+        exp_samples:
+          - {labels: '{alertname="EdgedTaskStalled",kind="retention",severity="warning"}', value: 1}
+      - expr: 'count without (alertstate) (ALERTS{alertstate="firing"})'
+        eval_time: 180m
+        exp_samples:
+          - {labels: '{alertname="EdgedTaskStalled",kind="retention",severity="warning"}', value: 1}
+          - {labels: '{alertname="EdgedTaskStalled",kind="upstream",severity="warning"}', value: 1}
+  - name: five occasions of lost leaders fire, and four do not
+    interval: 1m
+    input_series:
+      - {series: 'edged_leader_loss_occasions_total{instance="four"}', values: 0x20 1 2 3 4x20}
+      - {series: 'edged_leader_loss_occasions_total{instance="five"}', values: 0x20 1 1 1 2 2 2 3 3 3 4 4 4 5x10}
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (count_over_time(ALERTS[1h]))'
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="EdgedLeadersMove",instance="five"}', value: 1}
+  - name: elections without a lost leader raise nothing
+    interval: 1m
+    input_series:
+      - {series: 'edged_campaigns_total', values: 0+10x60}
+      - {series: 'edged_leader_changes_total', values: 0+30x60}
+      - {series: 'edged_leaders_lost_total', values: 7x60}
+      - {series: 'edged_replicas', values: 3x60}
+      - {series: 'edged_peers_up', values: 2x60}
+    promql_expr_test:
+      - expr: 'count_over_time(ALERTS[1h])'
+        eval_time: 60m
+        exp_samples: []
+  - name: a partition without a leader is one alert, with or without a replica here
+    interval: 1m
+    input_series:
+      - {series: 'edged_leaderless{instance="pi1"}', values: 0x5}
+      - {series: 'edged_cluster_leaderless_partitions{instance="pi1"}', values: 1x5}
+      - {series: 'edged_leaderless{instance="pi2"}', values: 1x5}
+      - {series: 'edged_cluster_leaderless_partitions{instance="pi2"}', values: 2x5}
+    promql_expr_test:
+      - expr: 'count without (alertstate) (ALERTS{alertstate="firing"})'
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="EdgedPartitionWithoutLeader",instance="pi1",severity="critical"}', value: 1}
+          - {labels: '{alertname="EdgedPartitionWithoutLeader",instance="pi2",severity="critical"}', value: 1}
+  - name: a finding fires after ten minutes, unless another alert says the same
+    interval: 1m
+    input_series:
+      - {series: 'edged_findings{instance="pi1",code="damage",severity="failure"}', values: 1x20}
+      - {series: 'edged_findings{instance="pi1",code="damage",severity="warning"}', values: 1x20}
+      - {series: 'edged_findings{instance="pi1",code="certificate",severity="failure"}', values: 1x20}
+      - {series: 'edged_findings{instance="pi2",code="damage",severity="failure"}', values: 1x20}
+      - {series: 'edged_findings{instance="pi2",code="certificate",severity="failure"}', values: 1x20}
+      - {series: 'edged_findings{instance="pi2",code="disk_low",severity="warning"}', values: 1x20}
+      - {series: 'edged_repairs_total{instance="pi2"}', values: 1x20}
+      - {series: 'edged_certificate_expiry_timestamp_seconds{instance="pi2"}', values: 1000x20}
+      - {series: 'edged_certificate_warning_seconds{instance="pi2"}', values: 2000x20}
+    promql_expr_test:
+      - expr: 'count by (instance, code, severity) (ALERTS{alertstate="firing",alertname="EdgedFinding"})'
+        eval_time: 9m
+        exp_samples: []
+      - expr: 'count by (instance, code, severity) (ALERTS{alertstate="firing",alertname="EdgedFinding"})'
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{instance="pi1",code="damage",severity="warning"}', value: 1}
+          - {labels: '{instance="pi1",code="certificate",severity="warning"}', value: 1}
+          - {labels: '{instance="pi2",code="disk_low",severity="warning"}', value: 1}

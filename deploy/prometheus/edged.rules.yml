@@ -1,5 +1,6 @@
 # Alerts for Prometheus. The job that scrapes the nodes must be called edged: see docs/reference/recipes.md.
 # docs/reference/metrics.md explains each metric, and what to do. Severity info is for what can wait.
+# A site is the targets whose labels differ only in instance.
 groups:
   - name: edged
     rules:
@@ -9,6 +10,24 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has not answered for 5 minutes"
+      - alert: EdgedSiteDown
+        expr: max without (instance) (up{job="edged"}) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "no node of the site has answered for 5 minutes; check its power and its network"
+      # This rule leaves out the codes that other rules cover, so a new code raises it. The rules about certificates and
+      # damage cover only some findings of those two codes. The code devices_behind passes by itself.
+      - alert: EdgedFinding
+        expr: sum without (severity) (
+            edged_findings{code!~"backup_failed|backup_holds_more|backup_stopped|cannot_serve|client_limit|devices_behind|disk_full|disk_stalled|loss|outdated|shared|stalled|storage_failed"}
+            unless (edged_findings{code="certificate"} and on (job, instance) ALERTS{alertname="EdgedCertificateEnds"})
+            unless (edged_findings{code="damage"} and on (job, instance) ALERTS{alertname=~"EdgedReplicaDamaged|EdgedRecordsRepaired|EdgedRecordsLost"})
+          ) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has the finding {{ $labels.code }}; edgectl doctor says what to do"
       - alert: EdgedNotReady
         expr: edged_ready == 0
         for: 5m
@@ -26,11 +45,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} finds that no node, or several, hold the shared address; edgectl status says what to do"
       - alert: EdgedPartitionWithoutLeader
-        expr: edged_leaderless > 0
+        expr: edged_leaderless > 0 or edged_cluster_leaderless_partitions > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions on {{ $labels.instance }} take no records: too many of their nodes are away"
+          summary: "{{ $labels.instance }} sees {{ $value }} partitions that take no records: too many of their nodes are away"
       - alert: EdgedUnderReplicated
         expr: edged_under_replicated > 0
         for: 10m
@@ -55,11 +74,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "traffic to {{ $labels.instance }} pauses repeatedly; on Wi-Fi, switch off power saving"
+      # The function increase extrapolates, so four occasions give a little more than 4.
       - alert: EdgedLeadersMove
-        expr: increase(edged_leader_changes_total[15m]) / clamp_min(edged_replicas, 1) > 4
+        expr: round(increase(edged_leader_loss_occasions_total[15m])) >= 5
         labels: {severity: warning}
         annotations:
-          summary: "partitions on {{ $labels.instance }} change leaders again and again: a bad network or a slow card"
+          summary: "partitions on {{ $labels.instance }} lose their leaders again and again: crashes, a bad network or a slow card; edgectl events says which"
       - alert: EdgedReplicaDamaged
         expr: edged_damaged_replicas_total > 0
         labels: {severity: critical}
@@ -92,9 +112,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes no records: its disk is full"
       - alert: EdgedTaskStalled
-        expr: edged_stalled_tasks > 0
+        expr: edged_stalled_tasks{kind!="upstream"} > 0
         for: 5m
         labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.kind }} on {{ $labels.instance }} makes no progress; edgectl status says why"
+      # The link to the cloud may be away for hours, as in EdgedUpstreamFault and EdgedBridgeFault.
+      - alert: EdgedTaskStalled
+        expr: edged_stalled_tasks{kind="upstream"} > 0
+        for: 3h
+        labels: {severity: warning, kind: upstream}
         annotations:
           summary: "{{ $labels.kind }} on {{ $labels.instance }} makes no progress; edgectl status says why"
       - alert: EdgedDiskStalls
@@ -146,8 +173,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has more Kafka connections than its memory allows"
+      # New topics and handovers have elections too, but they lose no leader.
       - alert: EdgedNeedlessElections
-        expr: increase(edged_campaigns_total[1h]) / clamp_min(edged_replicas, 1) > 2 and changes(edged_peers_up[1h]) == 0
+        expr: increase(edged_campaigns_total[1h]) / clamp_min(max_over_time(edged_replicas[1h]), 1) > 2
+          and changes(edged_peers_up[1h]) == 0
+          unless increase(edged_leaders_lost_total[1h]) == 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} starts elections although no node was lost: a bad network or a slow card"

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	rule     = regexp.MustCompile(`- alert: (\w+)\n +expr: (.+)`)
+	rule     = regexp.MustCompile(`(?s)- alert: (\w+)\n +expr: (.+?)\n +(?:for|labels):`)
 	metric   = regexp.MustCompile(`\bedged_[a-z_]+`)
 	row      = regexp.MustCompile("(?m)^\\| `(edged_[a-z_]+)` \\|.*\\|(.*)\\|$")
 	alarming = regexp.MustCompile(`(?i)\b(alerts?|alarming|attention|watch|above 0|rises|grows|lost|missing|dropped|twice)\b`)
@@ -33,11 +33,12 @@ func read(t *testing.T, file string) string {
 func rules(t *testing.T) map[string]string {
 	t.Helper()
 	text, about := read(t, "edged.rules.yml"), map[string]string{}
-	for _, m := range rule.FindAllStringSubmatch(text, -1) {
+	all := rule.FindAllStringSubmatch(text, -1)
+	for _, m := range all {
 		about[m[1]] = metric.FindString(m[2])
 	}
-	if n := strings.Count(text, "- alert:"); n == 0 || n != len(about) {
-		t.Fatalf("%d of %d rules were read; each needs a name of its own, and expr in the next line", len(about), n)
+	if n := strings.Count(text, "- alert:"); n == 0 || n != len(all) {
+		t.Fatalf("%d of %d rules were read; each needs expr in the line after its name", len(all), n)
 	}
 	return about
 }
@@ -49,7 +50,8 @@ func TestRules_areThoseOfTheManual(t *testing.T) {
 	}
 	for alert, name := range rules(t) {
 		hasRule[name] = true
-		if !inTable[name] && alert != "EdgedDown" {
+		isAboutScrapes := alert == "EdgedDown" || alert == "EdgedSiteDown"
+		if !inTable[name] && !isAboutScrapes {
 			t.Errorf("docs/reference/metrics.md does not say when %s fires for %q", alert, name)
 		}
 	}
