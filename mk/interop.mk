@@ -22,6 +22,10 @@ TROUBLES_AT_ONCE ?= 3
 interop-troubles: ## run real clients through passing troubles, and print a table (TROUBLE="power cut" for some; root)
 	cd test/interop && TROUBLE="$(TROUBLE)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel $(TROUBLES_AT_ONCE) -timeout 45m -run '^TestTroubles' -v .
 
+.PHONY: interop-pager
+interop-pager: ## run Prometheus with the shipped rules beside three nodes (CASE="crashes" for some; root)
+	cd test/interop && CASE="$(CASE)" $(TEST) -count=1 -parallel 4 -timeout 30m -run '^TestAlerts' -v .
+
 SUITES ?= kgo kafka-go sarama librdkafka
 .PHONY: interop-suites
 interop-suites: ## run the test suites of Kafka clients against edged (SUITES="kgo sarama", ONLY=transactions; root)

@@ -9,7 +9,7 @@
 connecting=(recipes upgrades test-cache installation vulnerabilities)
 failing=(kafka-answers client-suites power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
-timed=(clients troubles processes site-stories full-tests races tests-32 planted-faults simulation)
+timed=(clients troubles pager processes site-stories full-tests races tests-32 planted-faults simulation)
 computing=(packages reproducible embedding mqtt-stories site-days fuzz)
 measuring=(finds-leader mqtt-clients overload bench-processes bench-card bench-acks bench-peers bench-mqtt bench-charts bench-aged)
 
@@ -35,6 +35,7 @@ mqtt_tests='^Test(MQTT|HomeAssistant)'
 recipe_tests='^Test(Recipes|Page)'
 story_tests='^TestBridgeStories'
 trouble_tests='^TestTroubles'
+pager_tests='^TestAlerts'
 
 interop() {
 	need_root
@@ -45,7 +46,7 @@ interop() {
 rig_finds_leader() { interop RUN="$leader_tests"; }
 rig_mqtt_clients() { interop RUN="$mqtt_tests"; }
 rig_recipes() { interop RUN="$recipe_tests"; }
-rig_clients() { interop SKIP="$leader_tests|$mqtt_tests|$recipe_tests|$story_tests|$trouble_tests"; }
+rig_clients() { interop SKIP="$leader_tests|$mqtt_tests|$recipe_tests|$story_tests|$trouble_tests|$pager_tests"; }
 
 rig_client_suites() {
 	need_root
@@ -75,6 +76,12 @@ rig_troubles() {
 	need_cards
 	need ip:iproute2 mosquitto_pub:mosquitto-clients
 	make interop-troubles
+}
+
+rig_pager() {
+	need_cards
+	need ip:iproute2 prometheus
+	make interop-pager
 }
 
 rig_overload() {

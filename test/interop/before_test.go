@@ -27,6 +27,19 @@ func rates(all []figures) string {
 	return fmt.Sprintf("%.0f (%.0f to %.0f)", medians(all).rate, least, most)
 }
 
+// buildCommit returns a folder with the edged of a commit.
+func buildCommit(t *testing.T, commit string) string {
+	tree := t.TempDir()
+	err := errors.Join(
+		run("../..", "git", "archive", "-o", filepath.Join(tree, "tree.tar"), commit),
+		run(tree, "tar", "xf", "tree.tar"),
+		goBuild(tree, "-o", tree, "./cmd/edged"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tree
+}
+
 // TestBefore gives the same writers, without transactions, to this edged and to that of the commit BEFORE, in turns. It prints
 // the median ratio of the pairs of turns, which a machine's changing speed affects least.
 func TestBefore(t *testing.T) {
@@ -34,10 +47,8 @@ func TestBefore(t *testing.T) {
 	if commit == "" {
 		t.Skip("BEFORE is not set")
 	}
-	tree, now := t.TempDir(), t.TempDir()
-	if err := errors.Join(run("../..", "git", "archive", "-o", filepath.Join(tree, "tree.tar"), commit),
-		run(tree, "tar", "xf", "tree.tar"),
-		goBuild(tree, "-o", tree, "./cmd/edged"), goBuild("../..", "-o", now, "./cmd/edged")); err != nil {
+	tree, now := buildCommit(t, commit), t.TempDir()
+	if err := goBuild("../..", "-o", now, "./cmd/edged"); err != nil {
 		t.Fatal(err)
 	}
 	fmt.Printf("\n| nodes | load | %s, records/s | now | ratio | CPU per record, ratio |\n|---|---|---|---|---|---|\n",

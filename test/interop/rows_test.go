@@ -19,7 +19,7 @@ var ownRow = os.Getenv(rowVariable)
 
 // runRow runs the top-level test of t again, for one row of its table, and returns what that run has printed. The new
 // process has its own network and mounts, so its clients must be installed already.
-func runRow(t *testing.T, name string) string {
+func runRow(t *testing.T, name string, variables ...string) string {
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -30,6 +30,7 @@ func runRow(t *testing.T, name string) string {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	cmd := exec.Command(self, "-test.run", "^"+test+"$", "-test.v", "-test.timeout", "20m")
 	cmd.Env = append(os.Environ(), "INTEROP_ALONE=1", rowVariable+"="+name)
+	cmd.Env = append(cmd.Env, variables...)
 	const ownNamespaces = unix.CLONE_NEWNET | unix.CLONE_NEWNS
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: ownNamespaces, Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()

@@ -64,7 +64,7 @@ func startTroubledSite(t *testing.T, tr trouble) *troubledSite {
 		if tr.usesDHCP {
 			s.useDHCP(i, n)
 		}
-		s.insertCard(n)
+		s.cards[n] = insertCard(t, n, card.Options{Size: cardSize, Flush: card.SlowFlush})
 	})
 	const defaultReplicas = -1
 	_, err = s.c.adm.CreateTopic(t.Context(), meterPartitions, defaultReplicas, nil, readingTopic)
@@ -96,13 +96,35 @@ func (s *troubledSite) must(err error) {
 
 func mountPoint(n *node) string { return filepath.Join(n.dir, "data") }
 
-func (s *troubledSite) insertCard(n *node) {
-	const size = 1 << 30 // Only what is written takes memory.
-	c, err := card.New(s.t.TempDir(), card.Options{Size: size, Flush: card.SlowFlush})
-	s.must(err)
-	s.t.Cleanup(func() { s.must(c.Close()) })
-	s.must(c.Mount(mountPoint(n)))
-	s.cards[n] = c
+// cardSize is the size of a node's card. Only what is written takes memory.
+const cardSize = 1 << 30
+
+// insertCard mounts a new card as the data directory of a node.
+func insertCard(t *testing.T, n *node, options card.Options) *card.Card {
+	c, err := card.New(t.TempDir(), options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := c.Mount(mountPoint(n)); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// fillCardUntil lets another program's file take all but the given bytes of a node's card. It returns that file.
+func fillCardUntil(t *testing.T, n *node, free int64) string {
+	var space unix.Statfs_t
+	if err := unix.Statfs(mountPoint(n), &space); err != nil {
+		t.Fatal(err)
+	}
+	filler := filepath.Join(mountPoint(n), fmt.Sprint("filler-", free))
+	must(t, "fallocate", "--length", fmt.Sprint(int64(space.Bavail)*space.Bsize-free), filler)
+	return filler
 }
 
 // takeReadings serves the meters in turn, so that a trouble finds their exchanges at different steps.
@@ -225,11 +247,7 @@ func (s *troubledSite) hangCard() {
 // fillCard lets another program's file take all space on the first node's card, and deletes that file.
 func (s *troubledSite) fillCard() {
 	const isFullFor = 20 * time.Second
-	dir := mountPoint(s.c.nodes[0])
-	var space unix.Statfs_t
-	s.must(unix.Statfs(dir, &space))
-	filler := filepath.Join(dir, "filler")
-	must(s.t, "fallocate", "--length", fmt.Sprint(int64(space.Bavail)*space.Bsize), filler)
+	filler := fillCardUntil(s.t, s.c.nodes[0], 0)
 	over := time.After(isFullFor)
 	if len(s.c.nodes) == 1 { // In a cluster the other nodes take the writes.
 		s.checkRefusedClientsStay()
