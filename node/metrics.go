@@ -1,9 +1,11 @@
 package node
 
 import (
+	"edged/internal/base/finding"
 	"edged/internal/metrics"
 	"edged/metadata"
 	"edged/record"
+	"edged/transport/wire"
 )
 
 // openMetrics registers the metrics. All servers must exist.
@@ -11,7 +13,7 @@ func (n *Node) openMetrics() {
 	p := &n.ports
 	n.metrics = metrics.New(metrics.Sources{
 		Node: metricsDeps{n}, Started: n.started, View: n.view, Store: n.store, Board: &n.board, Retention: n.retention,
-		Progress: n.progress, Audit: n.audit, Trust: p.trust, Serve: n.serve,
+		Progress: n.progress, Audit: n.audit, Trust: p.trust, Serve: n.serve, Version: n.opts.Version, Syncs: n.syncs,
 		Native: p.accept, Wire: p.wire, Kafka: p.kafkaServer, MQTT: n.mqtt.server(), Upstream: n.uplink.Forwarder(),
 		SetAside: n.uplink.SetAsideCount, BackupAge: func() int64 { return n.backups.State().AgeSeconds },
 		BackupInTrouble: func() bool { return len(n.backups.Findings()) > 0 },
@@ -26,6 +28,9 @@ type metricsDeps struct{ n *Node }
 func (d metricsDeps) Ready() bool       { return d.n.unready() == nil }
 func (d metricsDeps) Outdated() bool    { return d.n.health.outdated.text() != "" }
 func (d metricsDeps) PausingLinks() int { return d.n.pausingLinks() }
+
+func (d metricsDeps) Findings() []finding.Finding  { return d.n.findings() }
+func (d metricsDeps) Status() (wire.Status, error) { return d.n.serve.Native().Status(d.n.ctx) }
 
 func (d metricsDeps) Damage() metrics.Damage { return metrics.Damage(d.n.heal.Stats()) }
 

@@ -55,7 +55,8 @@ func TestMetricsPage_explainsEveryMetricAndEvent(t *testing.T) {
 		has[m[1]] = true
 	}
 	for name := range has {
-		if !explained[name] {
+		isStandard := strings.HasPrefix(name, "process_") // Prometheus' library chooses and documents these metrics.
+		if !explained[name] && !isStandard {
 			t.Errorf("docs/reference/metrics.md does not explain %s", name)
 		}
 	}

@@ -140,6 +140,7 @@ type Node struct {
 	serve   *serve.Server
 	ports   ports
 	metrics *metrics.Metrics
+	syncs   metrics.Syncs
 
 	retention *retention.Manager
 	keyIndex  *keyindex.Index
@@ -354,9 +355,10 @@ func (n *Node) openData() (err error) {
 		reserve = retention.ReserveSize(int64(u.TotalBytes))
 	}
 	n.resync = n.newResync()
+	n.syncs = metrics.NewSyncs()
 	n.store, err = storage.Open(n.cfg.DataDir, n.storeFS(), storage.Options{
 		MemTableSize: n.memory.memTable, CacheSize: n.memory.cache, Logger: n.log, Unclean: n.ident.Get().State != stateClean,
-		Reserve: reserve, OnEvent: n.onStorage, OnSynced: n.resync.Synced,
+		Reserve: reserve, OnEvent: n.onStorage, OnSynced: n.resync.Synced, OnSyncTimed: n.syncs.Observe,
 	})
 	if err == nil {
 		err = n.resync.Begin(n.store)

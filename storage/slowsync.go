@@ -32,6 +32,8 @@ func (s *syncTime) elapsed(now time.Time) time.Duration {
 
 // syncs are those of logs and data files that are under way.
 type syncs struct {
+	onTimed func(time.Duration) // See Options.OnSyncTimed.
+
 	mu    sync.Mutex
 	all   []*syncTime
 	alarm alarm.Alarm
@@ -51,8 +53,11 @@ func (d *disk) endSync(s *syncTime) {
 	d.syncs.mu.Lock()
 	d.syncs.all = slices.DeleteFunc(d.syncs.all, func(other *syncTime) bool { return other == s })
 	d.syncs.mu.Unlock()
+	took := s.elapsed(time.Now())
+	if d.syncs.onTimed != nil {
+		d.syncs.onTimed(took)
+	}
 	if s.slow {
-		took := s.elapsed(time.Now())
 		d.event(Event{Kind: EventSlowDisk, Text: fmt.Sprintf("a sync of the log took %v", took.Round(time.Millisecond)),
 			Took: took})
 	}

@@ -105,6 +105,7 @@ func Open(dir string, fs vfs.FS, o Options) (*Store, error) {
 	s := &Store{dir: fs.PathJoin(dir, storeDirName), opts: o, commitMu: NewTurn(), engineMu: NewTurn(), swapMu: NewTurn()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.disk = newDisk(fs, s.event)
+	s.disk.syncs.onTimed = o.OnSyncTimed
 	s.disk.building = s.opts.building
 	s.data = newDataFiles(s.disk, s.dir, o.MemTableSize)
 	s.disk.data, s.disk.freer.dir = s.data, s.dir

@@ -160,6 +160,9 @@ type Options struct {
 	// fsync, in any order. The numbers continue after a restart, so a lower number at Open than one that was reported
 	// before shows that the disk has gone back in time. OnSynced must not block.
 	OnSynced func(sequence uint64)
+	// OnSyncTimed, if set, gets the duration of each sync of a log or a data file, without the time in which the
+	// process was suspended or waited for space. OnSyncTimed is called from any goroutine, and must not block.
+	OnSyncTimed func(took time.Duration)
 
 	building bool // See disk.building.
 }

@@ -1,7 +1,7 @@
 // Package metrics defines the Prometheus metrics of a node; docs/reference/metrics.md explains each.
 //
-// A metric reads its source when it is scraped, so an idle node pays nothing for it. Only changes of leader are
-// counted here.
+// A metric reads its source when it is scraped, so an idle node pays nothing for it. Only changes of leader and
+// syncs are counted here.
 package metrics
 
 import (
@@ -10,6 +10,7 @@ import (
 
 	"edged/internal/admin"
 	"edged/internal/audit"
+	"edged/internal/base/finding"
 	"edged/internal/data/retention"
 	"edged/internal/progress"
 	"edged/metadata"
@@ -38,6 +39,10 @@ type Node interface {
 	Outdated() bool
 	// PausingLinks returns the number of links to other nodes that have recurring delays.
 	PausingLinks() int
+	// Findings returns the node's own findings. Findings asks no other node, but may wait for the disk.
+	Findings() []finding.Finding
+	// Status returns the status of the cluster from the node's own view, or an error if the node has no such view.
+	Status() (wire.Status, error)
 	Damage() Damage
 	Bridges() []Bridge
 	// ArrivedUpstream returns the offset before which a partition is forwarded.
@@ -47,9 +52,11 @@ type Node interface {
 // Sources holds the parts of a node that the metrics read. Only Upstream may be nil.
 type Sources struct {
 	Node      Node
+	Version   string
 	Started   time.Time
 	View      *cluster.View
 	Store     *storage.Store
+	Syncs     Syncs
 	Board     *board.Board
 	Retention *retention.Manager
 	Progress  *progress.Monitor
@@ -89,6 +96,7 @@ func New(src Sources) *Metrics {
 	m.registerReplicas()
 	m.registerStalls()
 	m.registerLosses()
+	m.registerProcess()
 	m.registerTrust()
 	m.registerAudit()
 	m.registerStorage()

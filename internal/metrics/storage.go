@@ -25,6 +25,7 @@ func (m *Metrics) registerDisk() {
 		return h != nil && h.DiskFull()
 	})
 	m.Registry.MustRegister(wearCollector{m.src.Board.Wear, m.src.Started})
+	m.Registry.MustRegister(spaceCollector{m.src.Store.FreeSpace}, m.src.Syncs.histogram)
 }
 
 // Damage holds the counts of the scrub and of repairs in place.

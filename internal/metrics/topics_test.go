@@ -23,8 +23,14 @@ func (f fixedFigures) Lags(limit int) ([]Lag, int) {
 
 func scrape(t *testing.T, f fixedFigures, want ...string) string {
 	t.Helper()
+	return scrapeCollector(t, topicCollector{f}, want...)
+}
+
+// scrapeCollector returns the text of a scrape, which must have the wanted lines.
+func scrapeCollector(t *testing.T, c prometheus.Collector, want ...string) string {
+	t.Helper()
 	m := &Metrics{Registry: prometheus.NewRegistry()}
-	m.Registry.MustRegister(topicCollector{f})
+	m.Registry.MustRegister(c)
 	w := httptest.NewRecorder()
 	handler := promhttp.HandlerFor(m.Registry, promhttp.HandlerOpts{})
 	handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/metrics", nil))
