@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -69,6 +70,9 @@ func (r *recipeRun) awaitSeries(prometheus, query string) {
 	})
 }
 
+// absentAtFirst matches the metrics that need an error of a Kafka client, a finding, a consumer group or a bridge.
+var absentAtFirst = regexp.MustCompile(`edged_(kafka_errors_total|findings|consumer_group_lag_records|bridge_)`)
+
 func playPrometheus(r *recipeRun) string {
 	prometheus := r.startPrometheus()
 	_, rules := r.shipped("prometheus/edged.rules.yml")
@@ -93,8 +97,7 @@ func playPrometheus(r *recipeRun) string {
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
 			query := strings.ReplaceAll(target.Expr, "$job", "edged")
-			// These have no series before the first error of a Kafka client, or on a disk that is no card.
-			if strings.Contains(query, "edged_kafka_errors_total") || strings.Contains(query, "edged_disk_wear_days") {
+			if absentAtFirst.MatchString(query) {
 				query += " or vector(0)"
 			}
 			r.awaitSeries(prometheus, query)

@@ -151,6 +151,7 @@ var arrows = []arrow{
 	{pkg: "internal/dev/pace", tests: []string{"client", "gossip", "node", "node/config", "record", "transport/wire"},
 		why: "it starts whole nodes, and reaches them only by the public protocols"},
 	{pkg: "test/site", why: "it sees a site only as users do, by the commands and the public protocols"},
+	{pkg: "deploy/grafana", why: "it has only tests"},
 	{pkg: "deploy/prometheus", why: "it has only tests"},
 	{pkg: "internal/admin", may: []string{"rights", "record"}, why: "every package may import it"},
 	{pkg: "internal/env", why: "every package may import it"},

@@ -13,6 +13,7 @@ import (
 var hideNothing = map[string]string{
 	"cmd/edged":              "a shell quotes a text",
 	"internal/edgectl":       "a shell stands for mosquitto",
+	"deploy/grafana":         "promtool gets cases that the test has written",
 	"deploy/systemd":         "systemd-analyze gets copies that the test has made",
 	"internal/addrholder":    "ip and nft get rules that the test has written",
 	"internal/dev/card":      "the test binary runs again, and reads no file of the tree",
