@@ -20,10 +20,11 @@ import (
 func newLogger(cfg config.Config) (*slog.Logger, *slog.LevelVar) {
 	level := new(slog.LevelVar)
 	level.Set(cfg.Level())
+	handler := newHandler(os.Stderr, cfg, level, nil)
 	if onJournal(os.Stderr, os.Getenv("JOURNAL_STREAM")) {
-		return slog.New(newLimiter(newJournalHandler(os.Stderr, cfg, level))), level
+		handler = newJournalHandler(os.Stderr, cfg, level)
 	}
-	return slog.New(newLimiter(newHandler(os.Stderr, cfg, level, nil))), level
+	return slog.New(newLimiter(newVersionStamp(handler))), level
 }
 
 func newHandler(w io.Writer, cfg config.Config, level slog.Leveler, replace func([]string, slog.Attr) slog.Attr) slog.Handler {

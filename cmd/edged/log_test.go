@@ -19,3 +19,16 @@ func TestLog_hasNoRawControlCharacters(t *testing.T) {
 		}
 	}
 }
+
+func TestLog_namesTheVersionInItsFirstLineAtAnyLevel(t *testing.T) {
+	var out strings.Builder
+	log := slog.New(newVersionStamp(newHandler(&out, config.Config{}, slog.LevelWarn, nil)))
+	log.Info("left out")
+	log.With("part", "store").Warn("first")
+	log.Warn("second")
+	first, second, _ := strings.Cut(out.String(), "\n")
+	want := "msg=first part=store own_version=" + version
+	if !strings.HasSuffix(first, want) || !strings.HasSuffix(second, "=second\n") {
+		t.Errorf("the log is:\n%s", out.String())
+	}
+}
