@@ -142,7 +142,7 @@ func validateConfig(c *cli.Context, cfg config.Config, err error) error {
 	}
 	text := fmt.Sprintf("the configuration is valid; advertising %s (%s)", place.Host, place.Why)
 	if place.MayChange {
-		text += " to other nodes if started now; edgectl doctor shows the addresses of the running node"
+		text += " to other nodes if started now; edgectl doctor --all shows the addresses of the running node"
 	}
 	_, _ = fmt.Fprintln(c.App.Writer, text)
 	return nil

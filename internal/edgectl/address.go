@@ -41,7 +41,7 @@ func addressCommand() *cli.Command {
 	share.Description = `Run it as root on each node, with the same unused IPv4 address of the nodes'
 network, outside the range of DHCP. MQTT, Kafka, HTTP and the page then work at
 that address, whichever node fails. It needs keepalived and systemd.
-edgectl doctor shows which node holds the address.
+edgectl doctor --all shows which node holds the address.
 
 Run it again after the node has started afresh, joined another cluster or been
 restored. Without --router-id, the node takes the id that the cluster uses.`

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +21,7 @@ import (
 	"edged/internal/cluster/judge"
 	"edged/record"
 	"edged/site"
+	"edged/terminal"
 	"edged/transport/wire"
 	"edged/units"
 
@@ -46,6 +46,8 @@ type findings struct {
 	all   []placedFinding
 	names map[string]string
 	lock  *lock.Report // nil if the cluster has not described its lock
+	// versions has each version that an answering node runs, sorted.
+	versions []string
 }
 
 // add adds the result of a check that only doctor makes. The name of the check is its code.
@@ -112,25 +114,24 @@ func (x placedFinding) check() string {
 	return string(x.Code)
 }
 
-// checkReport is the shape of one check in doctor --json.
-type checkReport struct {
-	Check   string           `json:"check"`
-	Where   string           `json:"where"`
-	Verdict finding.Severity `json:"verdict"`
-	Text    string           `json:"text"`
-	Do      string           `json:"do"` // what to do, if it is not ok
-	Code    finding.Code     `json:"code"`
-}
-
 // errChecksFailed is the error of a doctor that has printed a failure.
 var errChecksFailed = errors.New("there are failures; they are listed above, with what to do")
 
+const doctorHelp = `A terminal shows the warnings and failures, and then counts the checks. --all
+adds the checks that are ok, such as the nodes' addresses and what each port
+requires. A pipe and --json always get every check.
+
+The exit code is 1 if there is a failure.`
+
 func doctorCommand() *cli.Command {
-	return leaf("doctor", "", "find faults of this machine, the nodes and the network, and say what to do", []cli.Flag{
+	const summary = "find faults of this machine, the nodes and the network, and say what to do"
+	doctor := leaf("doctor", "", summary, []cli.Flag{
 		&cli.StringFlag{Name: "data-dir", Value: "/var/lib/edged", Usage: "check the disk of `DIR`, the data directory of a node on this machine", DefaultText: "as the settings say"},
 		&cli.StringFlag{Name: "config", Value: settingsFile, Usage: "check `FILE`, the settings of a node on this machine"},
 		&cli.BoolFlag{Name: "local", Usage: "check only this machine", DisableDefaultText: true},
+		&cli.BoolFlag{Name: "all", Usage: "also show the checks that are ok", DisableDefaultText: true},
 	}, runDoctor)
+	return described(doctor, doctorHelp)
 }
 
 // checkHere checks this machine, and the node on it.
@@ -146,6 +147,7 @@ func checkHere(c *cli.Context, f *findings) error {
 	}
 	m := machine{root: "/"}
 	m.check(f)
+	f.add("version", here, verdictOK, "edgectl "+thisBuild.Version, "")
 	dir := c.String("data-dir")
 	if !c.IsSet("data-dir") {
 		dir = dataDir(c.Context, c.String("config"), dir)
@@ -170,34 +172,20 @@ func runDoctor(c *cli.Context) error {
 			return err
 		}
 	}
-	if err := f.print(c.App.Writer, c.Bool("json")); err != nil {
+	var err error
+	forTerminal := terminal.Shows(c.App.Writer) && !c.Bool("json")
+	if forTerminal {
+		err = f.printForTerminal(c.App.Writer, c.Bool("all"))
+	} else {
+		err = f.print(c.App.Writer, c.Bool("json"))
+	}
+	switch {
+	case err != nil, f.count(verdictFailure) == 0:
 		return err
+	case forTerminal:
+		return errAlreadyShown // The totals stay the last line.
 	}
-	if slices.ContainsFunc(f.all, func(x placedFinding) bool { return x.Severity == verdictFailure }) {
-		return errChecksFailed
-	}
-	return nil
-}
-
-func (f *findings) print(w io.Writer, asJSON bool) error {
-	if asJSON {
-		var checks []checkReport
-		for _, x := range f.all {
-			checks = append(checks, checkReport{x.check(), x.where, x.Severity, x.What, x.Do, x.Code})
-		}
-		return printJSON(w, struct {
-			Checks []checkReport `json:"checks"`
-			Lock   *lock.Report  `json:"lock,omitempty"`
-		}{checks, f.lock})
-	}
-	t := newTable("VERDICT", "CHECK", "WHERE", "FOUND")
-	for _, x := range f.all {
-		t.row(string(x.Severity), x.check(), cmp.Or(f.names[x.where], x.where), x.What)
-		if x.Do != "" {
-			t.row("", "", "", "→ "+x.Do)
-		}
-	}
-	return t.print(w)
+	return errChecksFailed
 }
 
 // checkConfig runs edged to validate its settings file.
@@ -507,16 +495,22 @@ func checkIdentities(f *findings, all []wire.Node, names nodeNames) {
 	}
 }
 
-// checkVersions checks that the nodes run the same version.
+// checkVersions names the versions of the nodes, and checks that they are the same.
 func checkVersions(f *findings, seen []nodeView) {
-	versions := map[string]bool{}
-	for i := range seen {
-		if seen[i].err == nil {
-			versions[seen[i].node.Version] = true
+	for _, v := range seen {
+		if v.err == nil {
+			f.versions = append(f.versions, orDash(v.node.Version))
 		}
 	}
-	if len(versions) > 1 {
-		f.add("version", "cluster", verdictWarning, fmt.Sprintf("the nodes run %d versions of edged", len(versions)), "install the same version on all nodes; to see which, type: edgectl node list")
+	slices.Sort(f.versions)
+	f.versions = slices.Compact(f.versions)
+	switch n := len(f.versions); {
+	case n == 1:
+		f.add("version", "cluster", verdictOK, "edged "+f.versions[0], "")
+	case n > 1:
+		what := fmt.Sprintf("the nodes run %d versions of edged: %s", n, strings.Join(f.versions, ", "))
+		f.add("version", "cluster", verdictWarning, what,
+			"install the same version on all nodes; to see which, type: edgectl node list")
 	}
 }
 

@@ -66,7 +66,9 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	if advice := board.OwnerAdvice(err.Error()); advice != "" && errors.Is(err, os.ErrPermission) {
 		err = fmt.Errorf("%w; %s", err, advice)
 	}
-	printError(errOut, args, err)
+	if !errors.Is(err, errAlreadyShown) {
+		printError(errOut, args, err)
+	}
 	return exitCode(err)
 }
 
@@ -123,6 +125,9 @@ func (e *usageError) Error() string { return e.msg }
 func usage(c *cli.Context, format string, args ...any) error {
 	return &usageError{fmt.Sprintf(format, args...) + "; see " + c.Command.HelpName + " --help"}
 }
+
+// errAlreadyShown ends a command whose output says that it has failed. No further line is printed.
+var errAlreadyShown = errors.New("the output shows a failure")
 
 // errInterrupted is the error of a command that a signal stopped.
 var errInterrupted = errors.New("interrupted")

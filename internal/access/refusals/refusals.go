@@ -90,7 +90,8 @@ func usualAdvice(protocol Protocol, kind Kind) string {
 	case Right:
 		return "Correct the client, or add a rule with `edgectl acl allow`. `edgectl acl list` shows the rules."
 	case TLS:
-		return "Check the client's port, TLS settings and certificates. `edgectl doctor` shows what each port requires."
+		return "Check the client's port, TLS settings and certificates. " +
+			"`edgectl doctor --all` shows what each port requires."
 	case Limit:
 		return "Make the client ask for less, or raise the limit. `edgectl status` names a client at a limit."
 	case KeepAlive:

@@ -1,0 +1,88 @@
+package edgectl
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"edged/internal/access/lock"
+	"edged/internal/base/finding"
+	"edged/units"
+)
+
+// checkReport is the shape of one check in doctor --json.
+type checkReport struct {
+	Check   string           `json:"check"`
+	Where   string           `json:"where"`
+	Verdict finding.Severity `json:"verdict"`
+	Text    string           `json:"text"`
+	Do      string           `json:"do"` // what to do, if it is not ok
+	Code    finding.Code     `json:"code"`
+}
+
+// print writes every check for a program to read, as JSON or as a table.
+func (f *findings) print(w io.Writer, asJSON bool) error {
+	if !asJSON {
+		return f.tableOf(f.all).print(w)
+	}
+	var checks []checkReport
+	for _, x := range f.all {
+		checks = append(checks, checkReport{x.check(), x.where, x.Severity, x.What, x.Do, x.Code})
+	}
+	return printJSON(w, struct {
+		Checks []checkReport `json:"checks"`
+		Lock   *lock.Report  `json:"lock,omitempty"`
+	}{checks, f.lock})
+}
+
+// printForTerminal writes the versions, the warnings and failures, and then the totals. withPassed adds the checks
+// that are ok.
+func (f *findings) printForTerminal(w io.Writer, withPassed bool) error {
+	if _, err := fmt.Fprintln(w, f.heading()); err != nil {
+		return err
+	}
+	rows := f.all
+	if !withPassed {
+		rows = slices.DeleteFunc(slices.Clone(rows), func(x placedFinding) bool { return x.Severity == verdictOK })
+	}
+	if len(rows) > 0 {
+		if err := f.tableOf(rows).print(w); err != nil {
+			return err
+		}
+	}
+	_, err := fmt.Fprintf(w, "%s, %s, %s\n", units.Count(len(f.all), "check"),
+		units.Count(f.count(verdictWarning), "warning"), units.Count(f.count(verdictFailure), "failure"))
+	return err
+}
+
+// heading names the version of this program, and the versions of the nodes that have answered.
+func (f *findings) heading() string {
+	text := "edgectl " + thisBuild.Version
+	if len(f.versions) > 0 {
+		text += ", edged " + strings.Join(f.versions, " and ")
+	}
+	return text
+}
+
+// count returns how many checks have a verdict.
+func (f *findings) count(verdict finding.Severity) (n int) {
+	for _, x := range f.all {
+		if x.Severity == verdict {
+			n++
+		}
+	}
+	return n
+}
+
+func (f *findings) tableOf(rows []placedFinding) *table {
+	t := newTable("VERDICT", "CHECK", "WHERE", "FOUND")
+	for _, x := range rows {
+		t.row(string(x.Severity), x.check(), cmp.Or(f.names[x.where], x.where), x.What)
+		if x.Do != "" {
+			t.row("", "", "", "→ "+x.Do)
+		}
+	}
+	return t
+}
