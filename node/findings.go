@@ -71,6 +71,7 @@ func (n *Node) findings() []finding.Finding {
 	l.add(n.reach.guide().Findings()...)
 	l.add(n.reach.guide().MoveFindings()...)
 	l.add(n.janitor.flapping.Findings(time.Now())...)
+	l.add(n.janitor.link.Findings(time.Now(), n.view.NodeText(l.node))...)
 	l.add(n.ports.devices.Findings()...)
 	return l.all
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,33 @@ func TestFlapping_aCardThatStallsFiveTimesIsAFinding(t *testing.T) {
 		}
 		if strings.Contains(texts, "this node") || !strings.Contains(texts, slow.cfg.NodeName+" gave up") {
 			t.Errorf("the events do not name their node:\n%s", texts)
+		}
+	})
+}
+
+func TestFlapping_aLinkThatDropsFiveTimesIsAFindingForAnHour(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes := startPairOf(t, func(*Config, *Options) {})
+		flaps := func(n *testNode) bool { return hasFinding(n, finding.LinkFlaps) }
+		for range 5 {
+			if slices.ContainsFunc(nodes, flaps) {
+				t.Fatal("the finding comes too early")
+			}
+			virtualNetwork.Cut("127.0.0.1", "127.0.0.1")
+			pause(t, 5*time.Second)
+			virtualNetwork.HealAll()
+			pause(t, 25*time.Second)
+		}
+		for i, n := range nodes {
+			both := n.view.NodeText(n.view.Self()) + " and " + n.view.NodeText(nodes[1-i].view.Self())
+			if lines := strings.Join(finding.Lines(n.findings()), "\n"); !flaps(n) || !strings.Contains(lines, both) {
+				t.Errorf("no finding names %s:\n%s", both, lines)
+			}
+		}
+		pause(t, time.Hour)
+		if slices.ContainsFunc(nodes, flaps) {
+			t.Error("the finding outlasts its hour")
 		}
 	})
 }

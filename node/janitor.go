@@ -10,6 +10,7 @@ import (
 	"edged/internal/data/retention"
 	"edged/internal/progress"
 	"edged/node/board"
+	"edged/record"
 )
 
 // janitorEvery is the pause between two runs of the janitor. A run reads memory only, unless there is something to
@@ -31,6 +32,7 @@ type janitor struct {
 	status    statusReporter
 	saves     progress.Saves
 	flapping  flapping.Watch
+	link      flapping.Link
 }
 
 // wake asks for a run now. It does not block.
@@ -94,13 +96,23 @@ func (n *Node) maintainStore() {
 	replicas := n.inspectReplicas()
 	n.placement.CheckReplicas(n.ctx, replicas.lagging, replicas.behind)
 	n.checkTransactions(replicas.open)
-	deposals := flapping.Counts{Disk: replicas.stats.DeposedByDisk, Links: replicas.stats.DeposedByLinks}
-	n.janitor.flapping.Observe(time.Now(), deposals)
+	n.observeFlapping(replicas.stats)
 	n.reportStatus()
 	n.retention.Apply(n.opts.Wall())
 	n.heal.EndSupersededLosses()
 	n.retention.TrimOldest(int64(n.live.Load().RetentionPercent))
 	n.retention.Reclaim()
+}
+
+// observeFlapping passes the Core's counts on to the findings about flapping leaders and links.
+func (n *Node) observeFlapping(stats partition.Stats) {
+	now := time.Now()
+	n.janitor.flapping.Observe(now, flapping.Counts{Disk: stats.DeposedByDisk, Links: stats.DeposedByLinks})
+	onlyPeer := ""
+	if stats.IsolatedFrom != record.NoNode {
+		onlyPeer = n.view.NodeText(stats.IsolatedFrom)
+	}
+	n.janitor.link.Observe(now, stats.Isolations, onlyPeer)
 }
 
 // replicaSurvey is what a run of the janitor needs to know of the replicas.

@@ -88,6 +88,7 @@ func (n *Node) markRunning() (mayHaveLost bool, err error) {
 	last, now := n.ident.Get().State, n.runState()
 	if last != stateClean && last != "" { // without a state no start has come this far
 		n.eventLog().Nameless().Warn(board.EventStart, "the last run of this node did not end cleanly; recovered")
+		n.metrics.StartedAfterCrash()
 		mayHaveLost = last != now || now == stateRunning
 	}
 	if mayHaveLost {

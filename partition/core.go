@@ -102,6 +102,7 @@ type Core struct {
 	pause             Time // the longest session.pause
 	ticks             int
 	deposals          deposals
+	lossOccasionEnds  Time // Leaders that are lost until then share an occasion; see lostleaders.go.
 	undeliveredUntil  Time // The node avoids leadership until then; see undelivered.go.
 	disk              diskState
 	metadataRead      metadataReadIndex
@@ -147,6 +148,13 @@ type Stats struct {
 	Produced                                  int64 // batches
 	// These count the occasions on which the node has lost leadership through its own disk or links.
 	DeposedByDisk, DeposedByLinks int64
+	// LeadersLost counts the leaders that were lost without a handover. LeaderLossOccasions counts the crashes and cuts
+	// that have hit leaders or preferred leaders.
+	LeadersLost, LeaderLossOccasions int64
+	// Isolations counts how often the node has heard no peer for 3 s, and then the same process again.
+	Isolations int64
+	// IsolatedFrom is the only peer that the node had before its last isolation, or NoNode if it had several.
+	IsolatedFrom record.NodeID
 }
 
 type cached struct {
@@ -168,6 +176,7 @@ func NewCore(cfg Config, now Time, states []storage.GroupState) *Core {
 	for _, s := range states {
 		c.open(s, cfg.Unclean)
 	}
+	c.stats.IsolatedFrom = record.NoNode
 	return c
 }
 

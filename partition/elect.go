@@ -279,6 +279,7 @@ func (c *Core) updateRole(g *group) {
 		c.becomeLeader(g)
 	case !leads && g.raft.role == RoleLeader:
 		c.noteDeposal(g)
+		c.noteStepDown(g)
 		g.election.reason = c.stepDownReason(g)
 		g.raft.role, g.raft.serving = RoleFollower, false
 		g.conf.snapshots, g.election.transferTo, g.election.transferUntil, g.conf.pending = nil, 0, 0, 0
@@ -468,6 +469,9 @@ func (c *Core) voteWait(g *group) Time {
 // suspect leader is forgotten first. A voter with a newer log than the candidate's schedules its own campaign early.
 func (c *Core) beforeVoteRequest(g *group, m *pb.Message) {
 	if g.raft.lead != 0 && g.raft.role == RoleFollower && g.raft.lead != g.replica && c.suspects(g.raft.lead.Node()) {
+		if !isHandoverVote(m) {
+			c.noteSilentLeader(c.session(g.raft.lead.Node()))
+		}
 		c.forgetLeader(g, "node "+g.raft.lead.Node().String()+" is not connected, or was given up by another node")
 	}
 	// The candidate waits for each live voter.

@@ -76,6 +76,9 @@ type session struct {
 	deadReason       string // why it was declared dead, for the log
 	unfit            unfitness
 	reach            reachComparison
+	// hasResigned is true if the peer's last heartbeat avoided leadership and announced no reach, as a node does that
+	// stops in good order or has a full disk.
+	hasResigned bool
 
 	takesPieces     bool          // from the peer's last heartbeat: its software takes large messages in pieces
 	sending         []*largeSend  // large messages for the peer; the first one is being sent
@@ -218,9 +221,13 @@ func (c *Core) peerUp(ev PeerUp) {
 			c.declareDead(s) // the new process leads nothing
 		}
 		s.silencedAt = 0
+		s.hasResigned = false
+		c.lossOccasionEnds = 0 // A crash of the new process is another occasion.
 		s.lastStaleSave = c.saving.seq
 		s.pauses.resetClock()
 		s.takesPieces, s.sending, s.receiving, s.unfit.asideUntil = false, nil, nil, 0
+	} else {
+		c.noteIsolation(s)
 	}
 	c.noteGap(s)
 	s.control, s.data = frame{}, frame{}
@@ -294,6 +301,7 @@ func (c *Core) declareDead(s *session) {
 	s.dead, s.sending, s.receiving = true, nil, nil
 	c.notifyUnfit()
 	c.notifyPeer(s)
+	c.noteDeadPeer(s)
 	lost := 0
 	for _, g := range c.order {
 		c.refresh(g) // an earlier event of this iteration may have made the peer its leader
@@ -302,6 +310,7 @@ func (c *Core) declareDead(s *session) {
 			c.wakeGroup(g) // ticks let Raft's CheckQuorum make it step down
 		case g.raft.role == RoleFollower && g.raft.lead != 0 && g.raft.lead.Node() == s.node:
 			lost++
+			c.noteSilentLeader(s)
 			c.forgetLeader(g, "node "+s.node.String()+": "+s.deadReason)
 		case g.raft.role == RoleDamaged && g.raft.lead != 0 && g.raft.lead.Node() == s.node:
 			g.raft.lead = 0
@@ -366,6 +375,7 @@ func (c *Core) peerFrame(ev PeerFrame) {
 		return
 	}
 	c.noteGap(s)
+	c.noteIsolation(s)
 	s.lastHeard = c.now
 	if s.up && s.dead { // the peer or its link was stalled and has resumed
 		c.markAlive(s)
@@ -528,6 +538,7 @@ func (c *Core) handleHeartbeat(s *session, r *frameReader) {
 	}
 	s.avoidsLeadership, s.fullDisk = flags&flagAvoidsLeadership != 0, flags&flagFullDisk != 0
 	s.takesPieces = flags&flagPieces != 0
+	s.hasResigned = s.avoidsLeadership && flags>>reachShift == 0
 	c.observeDelay(s, sentAt)
 	c.compareReach(s, flags>>reachShift)
 	c.idleHeartbeatSeen = c.idleHeartbeatSeen || period >= c.cfg.Timing.BeatIdle

@@ -131,6 +131,11 @@ func (c *Core) handOver(g *group, voters []record.ReplicaID, cause handoverCause
 
 // resign transfers the leadership of all groups away, where possible.
 func (c *Core) resign() {
+	if !c.resigning {
+		for _, s := range c.peers {
+			s.announced = 0 // A heartbeat is due at once, so that an idle peer does not take the stop for a crash.
+		}
+	}
 	c.resigning = true
 	for _, g := range c.order {
 		if g.raft.role == RoleLeader {

@@ -6,6 +6,7 @@ package metrics
 
 import (
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"edged/internal/admin"
@@ -83,6 +84,7 @@ type Metrics struct {
 
 	src           Sources
 	leaderChanges prometheus.Counter
+	ownCrashes    atomic.Int64
 }
 
 // New registers all metrics in a registry of their own.
@@ -94,6 +96,7 @@ func New(src Sources) *Metrics {
 	m.Registry.MustRegister(m.leaderChanges)
 	m.registerHealth()
 	m.registerReplicas()
+	m.registerLostLeaders()
 	m.registerStalls()
 	m.registerLosses()
 	m.registerProcess()

@@ -1,5 +1,5 @@
-// Package flapping turns a node's frequent losses of leadership into a finding. So an owner without Prometheus learns
-// of a bad cable or card. partition/deposed.go decides which losses count.
+// Package flapping turns a node's frequent losses of leadership, or of its link, into findings. So an owner without
+// Prometheus learns of a bad cable or card. partition/deposed.go decides which losses of leadership count.
 package flapping
 
 import (
@@ -17,6 +17,11 @@ const (
 	leastOccasions = 5
 	window         = time.Hour
 	quietFor       = 15 * time.Minute
+)
+
+const (
+	checkDisk  = "check its card and its power supply"
+	checkLinks = "check its cable, its port at the switch, or its Wi-Fi"
 )
 
 // Counts has the occasions on which a node has lost leadership, by their cause.
@@ -69,10 +74,6 @@ func (w *Watch) Findings(now time.Time) []finding.Finding {
 	if !now.Before(w.flapsUntil) {
 		return nil
 	}
-	const (
-		checkDisk  = "check its card and its power supply"
-		checkLinks = "check its cable, its port at the switch, or its Wi-Fi"
-	)
 	recent := w.sum()
 	f := finding.Finding{Code: finding.LeadersFlap, Severity: finding.Warning}
 	f.What = fmt.Sprintf("it has lost leadership %d times within an hour", recent.Disk+recent.Links)
