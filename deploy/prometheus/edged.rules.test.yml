@@ -190,3 +190,17 @@ tests:
           - {labels: '{instance="pi1",code="damage",severity="warning"}', value: 1}
           - {labels: '{instance="pi1",code="certificate",severity="warning"}', value: 1}
           - {labels: '{instance="pi2",code="disk_low",severity="warning"}', value: 1}
+  - name: five crashes of a single node fire, and four crashes or five restarts do not
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{instance="five"}', values: 0x19 1200+60x4 1440x10}
+      - {series: 'edged_leader_loss_occasions_total{instance="five"}', values: 0x19 1x15}
+      - {series: 'process_start_time_seconds{instance="four"}', values: 0x19 1200+60x3 1380x11}
+      - {series: 'edged_leader_loss_occasions_total{instance="four"}', values: 1x35}
+      - {series: 'process_start_time_seconds{instance="restarts"}', values: 0x19 1200+60x4 1440x10}
+      - {series: 'edged_leader_loss_occasions_total{instance="restarts"}', values: 0x35}
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (count_over_time(ALERTS[1h]))'
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="EdgedLeadersMove",instance="five"}', value: 1}

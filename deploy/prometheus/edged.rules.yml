@@ -74,9 +74,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "traffic to {{ $labels.instance }} pauses repeatedly; on Wi-Fi, switch off power saving"
-      # The function increase extrapolates, so four occasions give a little more than 4.
+      # The function increase extrapolates, so four occasions give a little more than 4. A node starts with 1 after its
+      # own crash, which increase cannot see on a single node. So the second line counts five such starts.
       - alert: EdgedLeadersMove
         expr: round(increase(edged_leader_loss_occasions_total[15m])) >= 5
+          or 1 + changes((process_start_time_seconds > time() - 120 and edged_leader_loss_occasions_total > 0)[15m:10s]) >= 5
         labels: {severity: warning}
         annotations:
           summary: "partitions on {{ $labels.instance }} lose their leaders again and again: crashes, a bad network or a slow card; edgectl events says which"

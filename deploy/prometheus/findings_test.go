@@ -57,12 +57,12 @@ var ownersChoice = cover{reason: "The finding describes the site's setup, which 
 // clusterCodes has the findings that need the answers of several nodes. A scrape asks no other node for them.
 var clusterCodes = map[string]cover{
 	"broken_link":        {alert: "EdgedPeerAway"},
-	"clock_skew":         {reason: "No single node knows it. A clock without a time server raises EdgedClockNotTrusted."},
+	"clock_skew":         {reason: "No single node knows it. An unsynchronised clock raises EdgedClockNotTrusted."},
 	"internal_unwell":    {alert: "EdgedUnderReplicated"},
 	"leaderless":         {alert: "EdgedPartitionWithoutLeader"},
 	"lock_differs":       ownersChoice,
 	"lock_unknown":       {reason: "The node is away, which raises EdgedDown, or it waits for its upgrade."},
-	"network":            {reason: "Only the doctor sends these probes. A bad link raises EdgedPeerAway or EdgedLinkPauses."},
+	"network":            {reason: "Only the doctor sends these probes. A bad link raises EdgedLinkPauses."},
 	"no_metadata_leader": {alert: "EdgedPartitionWithoutLeader"},
 	"node_away":          {alert: "EdgedDown"},
 	"node_cut_off":       {alert: "EdgedPeerAway"},
