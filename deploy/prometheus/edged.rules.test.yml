@@ -204,3 +204,14 @@ tests:
         eval_time: 35m
         exp_samples:
           - {labels: '{alertname="EdgedLeadersMove",instance="five"}', value: 1}
+  - name: errors fire after an hour, and those of one restart are not even pending
+    interval: 1m
+    input_series:
+      - {series: 'edged_dropped_frames_total{instance="restarted"}', values: 0x10 9x60}
+      - {series: 'edged_kafka_errors_total{instance="restarted",error="E"}', values: 0x10 9x60}
+      - {series: 'edged_dropped_frames_total{instance="bad"}', values: 0+1x70}
+      - {series: 'edged_kafka_errors_total{instance="bad",error="E"}', values: 0+1x70}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{instance="restarted"}[2h])', eval_time: 70m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 60m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 61m, exp_samples: [{value: 2}]}

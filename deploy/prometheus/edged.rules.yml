@@ -195,9 +195,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has not checked all its records for twice scrub-every; edgectl status says why"
+      # A restart drops a few frames. So this rule is pending only in the second half of its hour.
       - alert: EdgedFramesDropped
-        expr: increase(edged_dropped_frames_total[10m]) > 0
-        for: 1h
+        expr: increase(edged_dropped_frames_total[10m]) > 0 and increase(edged_dropped_frames_total[10m] offset 30m) > 0
+        for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} keeps dropping messages of other nodes; edgectl doctor checks the connections"
@@ -337,9 +338,11 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.instance }} had no fitting Kafka error for {{ $labels.answer }}: a fault in edged, report it"
+      # A restart or a deleted topic causes a few errors. So this rule is pending only in the second half of its hour.
       - alert: EdgedKafkaErrors
         expr: increase(edged_kafka_errors_total{error!~"NOT_LEADER.*|.*_LEADER_EPOCH|NOT_COORDINATOR|MEMBER_ID_REQUIRED|CONCURRENT_TRANSACTIONS"}[10m]) > 0
-        for: 1h
+          and increase(edged_kafka_errors_total[10m] offset 30m) > 0
+        for: 30m
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.instance }} has answered Kafka clients with {{ $labels.error }} for an hour"
