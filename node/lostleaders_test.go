@@ -5,15 +5,19 @@ import (
 	"time"
 )
 
+// wantLossOccasions checks what each node has seen, together with the node's own crash.
 func wantLossOccasions(t *testing.T, nodes []*testNode, want float64) {
 	t.Helper()
 	for _, n := range nodes {
 		families, err := n.allMetrics().Gather()
 		noErrors(t, err)
-		got := -1.0
+		got := 0.0
 		for _, f := range families {
-			if f.GetName() == "edged_leader_loss_occasions_total" {
-				got = f.GetMetric()[0].GetCounter().GetValue()
+			switch f.GetName() {
+			case "edged_leader_loss_occasions_total":
+				got += f.GetMetric()[0].GetCounter().GetValue()
+			case "edged_crash_timestamp_seconds":
+				got += min(f.GetMetric()[0].GetGauge().GetValue(), 1)
 			}
 		}
 		if got != want {

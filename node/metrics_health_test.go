@@ -80,7 +80,8 @@ func TestMetrics_ofHealthAndProcessStayWithinTheirBudget(t *testing.T) {
 		roomForFindings = 30
 	)
 	budgeted := regexp.MustCompile(
-		`(?m)^(process_|edged_(cluster_|build_info|disk_(free|total)_|sync_duration_|leaders_lost_|leader_loss_)).*`)
+		`(?m)^(process_|edged_(cluster_|build_info|disk_(free|total)_|sync_duration_|leaders_lost_|leader_loss_|` +
+			`crash_|deleted_topic_)).*`)
 	n := startNode(t, 0)
 	awaitReady(t, n)
 	_, _, text := ask(t, n, "GET", "/metrics", "")

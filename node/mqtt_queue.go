@@ -231,7 +231,7 @@ func (q *mqttQueues) deleteTopic(ctx context.Context, t *metadata.Topic, remove 
 		return err
 	}
 	for _, l := range all {
-		l.Cause = "the topic was deleted"
+		l.Cause = loss.TopicDeleted
 		q.n.progress.Losses().Report(l)
 	}
 	if uncounted != nil {

@@ -11,6 +11,7 @@ tests:
       - {series: 'edged_peers_up{instance="pi1"}', values: 2x700 1x5 2x794}
       - {series: 'edged_pausing_links{instance="pi1"}', values: 0x700 1x10 0x789}
       - {series: 'edged_leader_loss_occasions_total{instance="pi1"}', values: 0x700 1x799}
+      - {series: 'edged_crash_timestamp_seconds{instance="pi1"}', values: 0x1500}
       - {series: 'edged_replicas{instance="pi1"}', values: 20x1500}
       - {series: 'edged_damaged_replicas_total{instance="pi1"}', values: 0x1500}
       - {series: 'edged_disk_full{instance="pi1"}', values: 0x1500}
@@ -41,6 +42,7 @@ tests:
       - {series: 'edged_peers_up{instance="pi2"}', values: 2x1470 1x29}
       - {series: 'edged_pausing_links{instance="pi2"}', values: 2x1500}
       - {series: 'edged_leader_loss_occasions_total{instance="pi2"}', values: 0+1x1500}
+      - {series: 'edged_crash_timestamp_seconds{instance="pi2"}', values: 0x1500}
       - {series: 'edged_findings{instance="pi2",code="split",severity="failure"}', values: 1x1500}
       - {series: 'edged_replicas{instance="pi2"}', values: 20x1500}
       - {series: 'edged_damaged_replicas_total{instance="pi2"}', values: 1x1500}
@@ -137,7 +139,9 @@ tests:
     interval: 1m
     input_series:
       - {series: 'edged_leader_loss_occasions_total{instance="four"}', values: 0x20 1 2 3 4x20}
+      - {series: 'edged_crash_timestamp_seconds{instance="four"}', values: 0x44}
       - {series: 'edged_leader_loss_occasions_total{instance="five"}', values: 0x20 1 1 1 2 2 2 3 3 3 4 4 4 5x10}
+      - {series: 'edged_crash_timestamp_seconds{instance="five"}', values: 0x44}
     promql_expr_test:
       - expr: 'count by (alertname, instance) (count_over_time(ALERTS[1h]))'
         eval_time: 40m
@@ -190,15 +194,13 @@ tests:
           - {labels: '{instance="pi1",code="damage",severity="warning"}', value: 1}
           - {labels: '{instance="pi1",code="certificate",severity="warning"}', value: 1}
           - {labels: '{instance="pi2",code="disk_low",severity="warning"}', value: 1}
-  - name: five crashes of a single node fire, and four crashes or five restarts do not
+  - name: a node's own crashes count, and its clean restarts do not
     interval: 1m
     input_series:
-      - {series: 'process_start_time_seconds{instance="five"}', values: 0x19 1200+60x4 1440x10}
-      - {series: 'edged_leader_loss_occasions_total{instance="five"}', values: 0x19 1x15}
-      - {series: 'process_start_time_seconds{instance="four"}', values: 0x19 1200+60x3 1380x11}
-      - {series: 'edged_leader_loss_occasions_total{instance="four"}', values: 1x35}
-      - {series: 'process_start_time_seconds{instance="restarts"}', values: 0x19 1200+60x4 1440x10}
-      - {series: 'edged_leader_loss_occasions_total{instance="restarts"}', values: 0x35}
+      - {series: 'edged_crash_timestamp_seconds{instance="five"}', values: 0x19 1200+60x4 1440x10}
+      - {series: 'edged_leader_loss_occasions_total{instance="five"}', values: 0x35}
+      - {series: 'edged_crash_timestamp_seconds{instance="four"}', values: 7x19 1200 0 1320 0 1440 1500 0x9}
+      - {series: 'edged_leader_loss_occasions_total{instance="four"}', values: 0x35}
     promql_expr_test:
       - expr: 'count by (alertname, instance) (count_over_time(ALERTS[1h]))'
         eval_time: 35m
@@ -215,3 +217,11 @@ tests:
       - {expr: 'count_over_time(ALERTS{instance="restarted"}[2h])', eval_time: 70m, exp_samples: []}
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 60m, exp_samples: []}
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 61m, exp_samples: [{value: 2}]}
+  - name: the readers of a deleted topic page nobody, and hide no other loss
+    interval: 1m
+    input_series:
+      - {series: 'edged_reader_losses', values: 2 3}
+      - {series: 'edged_deleted_topic_losses', values: 2 2}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 0m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 1m, exp_samples: [{value: 1}]}

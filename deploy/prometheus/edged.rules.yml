@@ -74,11 +74,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "traffic to {{ $labels.instance }} pauses repeatedly; on Wi-Fi, switch off power saving"
-      # The function increase extrapolates, so four occasions give a little more than 4. A node starts with 1 after its
-      # own crash, which increase cannot see on a single node. So the second line counts five such starts.
+      # The first line counts what a node has seen; round undoes the extrapolation of increase. The second line counts
+      # the node's own crashes, which are the rises of the timestamp.
       - alert: EdgedLeadersMove
-        expr: round(increase(edged_leader_loss_occasions_total[15m])) >= 5
-          or 1 + changes((process_start_time_seconds > time() - 120 and edged_leader_loss_occasions_total > 0)[15m:10s]) >= 5
+        expr: round(increase(edged_leader_loss_occasions_total[15m]))
+          + changes(edged_crash_timestamp_seconds[15m]) - resets(edged_crash_timestamp_seconds[15m]) >= 5
         labels: {severity: warning}
         annotations:
           summary: "partitions on {{ $labels.instance }} lose their leaders again and again: crashes, a bad network or a slow card; edgectl events says which"
@@ -98,7 +98,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost damaged records; edgectl status names them"
       - alert: EdgedReaderLostRecords
-        expr: edged_reader_losses > 0
+        expr: edged_reader_losses > 0 unless edged_reader_losses == edged_deleted_topic_losses
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} dropped records before a reader got them; edgectl status says who lost how many"
@@ -278,9 +278,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has stored records in __set_aside that cannot be forwarded; edgectl events names the cause"
+      # A restart repeats a few messages. So this rule is pending only in the second of its two hours.
       - alert: EdgedBridgeRepeats
-        expr: increase(edged_bridge_repeated_total[1h]) > 0 and min_over_time(edged_bridge_connected[1h]) == 1
-        for: 2h
+        expr: increase(edged_bridge_repeated_total[1h]) > 0
+          and increase(edged_bridge_repeated_total[1h] offset 1h) > 0 and min_over_time(edged_bridge_connected[2h]) == 1
+        for: 1h
         labels: {severity: info}
         annotations:
           summary: "the MQTT bridge {{ $labels.bridge }} keeps repeating messages although it seems connected"

@@ -26,6 +26,9 @@ const (
 // Kinds lists all kinds.
 var Kinds = []Kind{Session, Bridge, Upstream, Download, Group}
 
+// TopicDeleted is the cause of a loss that the owner has asked for. The ledger stores this text.
+const TopicDeleted = "the topic was deleted"
+
 // Loss says who lost how many records of which topic, and why.
 type Loss struct {
 	Kind Kind `json:"kind"`

@@ -17,6 +17,15 @@ func (m *Metrics) registerLosses() {
 	}
 	m.gauge("edged_reader_losses", "Losses that the status shows, one for each reader and topic.",
 		func() float64 { return float64(len(ledger.Shown())) })
+	m.gauge("edged_deleted_topic_losses", "Losses that the status shows because their topic was deleted.",
+		func() (count float64) {
+			for _, entry := range ledger.Shown() {
+				if entry.Cause == loss.TopicDeleted {
+					count++
+				}
+			}
+			return count
+		})
 }
 
 // lostUpstream returns the losses of both directions.

@@ -84,7 +84,7 @@ type Metrics struct {
 
 	src           Sources
 	leaderChanges prometheus.Counter
-	ownCrashes    atomic.Int64
+	crashedAt     atomic.Int64 // in seconds since 1970
 }
 
 // New registers all metrics in a registry of their own.

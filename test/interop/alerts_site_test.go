@@ -23,9 +23,10 @@ import (
 
 const (
 	// prometheusAddr is free, because each site has a network namespace of its own.
-	prometheusAddr = "127.0.0.1:9090"
-	scrapeEvery    = 2 * time.Second
-	watchedTopic   = "readings"
+	prometheusAddr    = "127.0.0.1:9090"
+	scrapeEvery       = 2 * time.Second
+	watchedTopic      = "readings"
+	watchedPartitions = 6
 )
 
 // watchedSite is three nodes with a card and a network namespace each, and a Prometheus with the shipped rules. Until
@@ -45,7 +46,7 @@ func startWatchedSite(t *testing.T, program string) *watchedSite {
 		n.args = append(n.args, "--clock-trust", "always")
 		insertCard(t, n, card.Options{Size: cardSize})
 	})
-	s.c.createTopic(watchedTopic, 6)
+	s.c.createTopic(watchedTopic, watchedPartitions)
 	s.startTraffic()
 	s.awaitWell()
 	s.startPrometheus()

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"edged/internal/dev/card"
 	"edged/internal/dev/released"
 )
@@ -32,7 +34,8 @@ var alertCases = []alertCase{
 	{name: "rolling upgrade", play: pagesNobody((*watchedSite).restartEach), beginsAtLastRelease: true},
 	{name: "topics, transfers and a rebalance", play: pagesNobody((*watchedSite).rearrange)},
 	{name: "crashes of one node", play: crashes(2, 2, 2, 2, 2)},
-	{name: "crashes in turn", play: crashes(0, 1, 2, 0, 1)},
+	{name: "crashes in turn", play: crashes(0, 0, 1, 1, 2)},
+	{name: "crashes of all nodes", play: (*watchedSite).crashAll},
 	{name: "flapping link", play: (*watchedSite).flapLink},
 	{name: "filling card", play: (*watchedSite).fillCard},
 	{name: "dead replica, then dead site", play: (*watchedSite).loseNodes},
@@ -117,6 +120,14 @@ func (s *watchedSite) rearrange() {
 		s.do(fmt.Sprintf("partition move single/%d --to n1", round))
 	}
 	s.do("node rebalance")
+
+	var unread kadm.Offsets
+	for partition := range int32(watchedPartitions) {
+		unread.AddOffset(watchedTopic, partition, 0, -1)
+	}
+	s.must(s.c.adm.CommitAllOffsets(s.t.Context(), "lagging", unread))
+	s.do("topic delete " + watchedTopic)
+	s.awaitOutput("losses", "lagging")
 }
 
 // crashes returns a case in which the nodes with these indexes crash in turn, each while it leads a partition. The
@@ -135,6 +146,19 @@ func crashes(victims ...int) func(*watchedSite) {
 		}
 		s.awaitSeries(1, `count(ALERTS{alertname="EdgedLeadersMove", alertstate="firing"})`)
 	}
+}
+
+// crashAll does what a bad power supply of the whole site does. No node sees the crash of another node.
+func (s *watchedSite) crashAll() {
+	for range 5 {
+		for _, n := range s.c.nodes {
+			n.kill()
+		}
+		s.c.nodes[0].launch(s.t)
+		s.c.nodes[1].launch(s.t)
+		s.bringBack(s.c.nodes[2])
+	}
+	s.awaitSeries(3, `ALERTS{alertname="EdgedLeadersMove", alertstate="firing"}`)
 }
 
 // awaitFinding waits until the pager and the status report a finding. The pager blames no other node.

@@ -239,7 +239,7 @@ func (c *Counter) DeleteTopic(ctx context.Context, t *metadata.Topic, remove fun
 	for _, one := range tallies {
 		all = Tally{append(all.Claims, one.Claims...), all.Partial || one.Partial}
 	}
-	c.report(all, 0, "topic "+t.Name, "the topic was deleted")
+	c.report(all, 0, "topic "+t.Name, loss.TopicDeleted)
 	return nil
 }
 
