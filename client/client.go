@@ -71,6 +71,8 @@ type Client struct {
 	knowsCluster atomic.Bool
 	// stranger notices when only another cluster answers.
 	stranger strangerWatch
+	// losses has the failed records that Shutdown reports.
+	losses shutdownLosses
 
 	// mu may be held when a peer's is taken, never the other way round.
 	mu struct {
@@ -154,7 +156,7 @@ func DialTCP(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // Close ends producers, consumers and connections, and waits. What a producer still holds
-// fails with ErrClosed: Flush first. It may be called again.
+// fails with ErrClosed: Flush first, or use Shutdown. It may be called again.
 func (c *Client) Close() error {
 	c.life.Lock()
 	c.life.closed = true

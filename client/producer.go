@@ -282,15 +282,20 @@ func (p *Producer) lastFailure(of *record.TopicPartition) string {
 // callback. Flush first. Its error counts the records without a callback that it has given up, with ErrClosed, and
 // those that have failed earlier, with the first of their errors. It may be called again, and then returns nil.
 func (p *Producer) Close() error {
-	p.mu.Lock()
-	p.mu.closed = true
-	p.mu.Unlock()
+	p.refuseRecords()
 	p.cancel()
 	p.running.Wait()
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	delete(p.c.mu.producers, p)
 	return p.unreported.take()
+}
+
+// refuseRecords makes later records fail with ErrClosed. The buffered records are still sent.
+func (p *Producer) refuseRecords() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.closed = true
 }
 
 // failed is called for each record that failed, after its callback.

@@ -503,6 +503,9 @@ func (s *sender) deliver() {
 		if f.err != nil && (isUnknown(f.err) || s.p.c.topicID(s.tp.Topic) == "") {
 			s.orphaned.Store(true)
 		}
+		if f.err != nil {
+			s.p.c.losses.add(f.count(), fmt.Errorf("%v: %w", s.tp, f.err))
+		}
 		if f.forward != nil {
 			f.forward.complete(s.tp, f.ack, f.err)
 			s.p.count(-max(len(f.parts), 1))
