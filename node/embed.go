@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,9 +14,9 @@ import (
 	"edged/client"
 	"edged/internal/access/pairer"
 	"edged/internal/access/pairing"
+	"edged/internal/base/loglimit"
 	"edged/internal/env"
 	"edged/node/config"
-	"edged/record"
 )
 
 // EmbedOptions changes what Embed starts. The zero value works.
@@ -25,39 +24,59 @@ type EmbedOptions struct {
 	// Dir keeps the data from one start to the next. If it is empty, the data is in a temporary directory that Close
 	// removes.
 	Dir string
-	// Logger gets the node's log; nil drops it.
+	// Logger gets the node's log; nil drops it. A message that repeats is logged a few times a minute.
 	Logger *slog.Logger
 	// Configure may change the settings, such as MQTTAddr for a fixed port.
+	//
+	// A member of a cluster needs Join, a fixed GossipAddr and a NodeName of its own. Cluster must be the same on all
+	// members: it is "embedded" here, and "edge" on an ordinary node.
 	Configure func(*Config)
+	// NoWait lets Embed return as soon as a member of a cluster has its data and its ports, without a majority.
+	// Requests of Client then wait for the majority. Embed still waits for a single node, which needs no other node.
+	NoWait bool
+	// CreateMQTTTopics creates the missing log topics of MQTT, also those of mqtt-map, as the first sensor would. They
+	// exist when Embed returns. With NoWait in a cluster, or on a full disk, they are created as soon as possible.
+	CreateMQTTTopics bool
+	// User and Password sign Client in. Set both or neither. A single node without users makes this user its first
+	// admin before it serves any client. A cluster without users stays open to all clients.
+	//
+	// Embed never changes a password. A wrong user or password fails Embed with record.ErrNotSignedIn. With NoWait in a
+	// cluster, the requests of Client fail instead.
+	User, Password string
 }
 
-// Embedded is a node that runs inside another program. One goroutine runs it, until Close.
+// Embedded is a node that runs inside another program, until Close or a lasting failure. The node reopens by itself
+// when a failed disk takes writes again, and to catch up from an old image. It keeps its ports, and its clients go on.
 type Embedded struct {
 	// Addrs has the addresses, as HOST:PORT, in its fields Kafka, MQTT, HTTP and Native.
 	Addrs
-	// Client is a client of the node that does not sign in. Close closes it.
+	// Client is a client of the node. It signs in as EmbedOptions.User. Close closes it.
 	Client *client.Client
 
 	temporary string // the directory that Close removes
-	stop      context.CancelFunc
-	stopped   chan struct{} // closed when Run has returned err
-	err       error
+	runner    *runner
 	closing   sync.Once
+	closeErr  error
 }
 
-// readyPoll is how often Embed checks a node that starts.
-const readyPoll = 5 * time.Millisecond
+// closeFlushTimeout is how long Close waits for the records that the producers of Client have buffered.
+const closeFlushTimeout = 5 * time.Second
 
-// Embed starts a cluster of one node on free loopback ports, and returns when it is ready. ctx bounds only the start.
-// The caller must call Close.
+// Embed starts a node, and returns when it is ready. By default that is a cluster of one node on free loopback ports. A
+// member of a larger cluster is ready when there is a majority. ctx bounds only the start. The caller must call Close.
 //
-// The node reads no settings from files or variables, looks for no other node, and leaves the signals, the default logger
-// and the memory limit of the process alone. Several may run at once. docs/reference/embed.md has an example.
+// If another program has one of the ports, the error wraps syscall.EADDRINUSE.
+//
+// The node reads no settings from files or variables, and leaves the signals, the default logger and the memory limit
+// of the process alone. Several may run at once. docs/reference/embed.md has an example.
 func Embed(ctx context.Context, opts EmbedOptions) (_ *Embedded, err error) {
 	e := &Embedded{}
 	defer func() {
-		if err != nil {
-			err = errors.Join(err, e.Close())
+		if err == nil {
+			return
+		}
+		if closeErr := e.Close(); !errors.Is(closeErr, err) {
+			err = errors.Join(err, closeErr)
 		}
 	}()
 	cfg := embeddedConfig(opts.Dir)
@@ -73,29 +92,36 @@ func Embed(ctx context.Context, opts EmbedOptions) (_ *Embedded, err error) {
 	if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil { // the program may change its working directory
 		return nil, err
 	}
-	if err := errors.Join(ctx.Err(), cfg.Validate(), checkAlone(cfg)); err != nil {
+	if err := errors.Join(ctx.Err(), cfg.Validate(), checkAlone(cfg), opts.checkUser()); err != nil {
 		return nil, err
 	}
-	n, err := New(cfg, Options{Logger: opts.Logger, Version: "embedded"})
-	if op := new(net.OpError); errors.As(err, &op) && op.Op == "listen" && op.Net != "unix" { // New's advice names flags and variables
-		return nil, fmt.Errorf("%w; choose another address in EmbedOptions.Configure, port 0 takes a free one", op)
+	n, err := New(cfg, Options{
+		Logger: opts.limitedLogger(), Version: embeddedVersion, Reopen: true,
+		embedded: true, expectsAdmin: opts.User != "" && !cfg.ExpectsPeers(),
+	})
+	if err != nil {
+		return nil, withEmbedAdvice(err)
 	}
+	e.Addrs = n.Addrs()
+	e.runner = startRunner(cfg, n)
+	if err := e.runner.prepare(ctx, opts); err != nil {
+		return nil, err
+	}
+	e.Client, err = client.New(client.Config{Nodes: []string{e.Native}, User: opts.User, Password: opts.Password})
 	if err != nil {
 		return nil, err
 	}
-	running, stop := context.WithCancel(context.Background())
-	e.Addrs, e.stop, e.stopped = n.Addrs(), stop, make(chan struct{})
-	go func() {
-		defer close(e.stopped)
-		e.err = n.Run(running)
-	}()
-	if err := e.awaitReady(ctx, n); err != nil {
-		return nil, err
-	}
-	if e.Client, err = client.New(client.Config{Nodes: []string{e.Native}}); err != nil {
-		return nil, err
-	}
 	return e, nil
+}
+
+// embeddedVersion is Options.Version of an embedded node.
+const embeddedVersion = "embedded"
+
+func (o EmbedOptions) limitedLogger() *slog.Logger {
+	if o.Logger == nil {
+		return nil
+	}
+	return slog.New(loglimit.New(o.Logger.Handler()))
 }
 
 func embeddedConfig(dir string) Config {
@@ -116,54 +142,43 @@ func checkAlone(cfg Config) error {
 	if len(others) == 0 || cfg.ExpectsPeers() {
 		return nil
 	}
-	return fmt.Errorf("%s belongs to a cluster with other nodes, such as %.80q; an embedded node needs a directory of its own",
-		cfg.DataDir, others[0])
+	const format = "%s belongs to a cluster with other nodes, such as %.80q; " +
+		"set Join in EmbedOptions.Configure to run that member, or choose another directory"
+	return fmt.Errorf(format, cfg.DataDir, others[0])
 }
 
-func (e *Embedded) awaitReady(ctx context.Context, n *Node) error {
-	tick := time.NewTicker(readyPoll)
-	defer tick.Stop()
-	for {
-		why := n.stillStarting()
-		if failed := n.failure(); failed != nil || why == nil {
-			return failed
-		}
-		select {
-		case <-tick.C:
-		case <-e.stopped:
-			return errors.New("the node stopped while it started") // Close has the cause
-		case <-ctx.Done():
-			return fmt.Errorf("the node is not ready (%s): %w", inLine(why), ctx.Err())
-		}
+// Done returns a channel that is closed when the node has stopped permanently: after Close, or after a lasting failure,
+// such as its removal from the cluster. The channel stays open while the node waits for its disk or for a majority. The
+// caller must call Close in either case.
+func (e *Embedded) Done() <-chan struct{} { return e.runner.done }
+
+// Err returns the failure that the node has stopped with. It returns nil until Done is closed, and after Close of a
+// node that worked.
+func (e *Embedded) Err() error {
+	select {
+	case <-e.runner.done:
+		return e.runner.err
+	default:
+		return nil
 	}
 }
 
-// stillStarting returns what a client's first request could fail for. A full disk is not that: it does not pass by waiting,
-// and the node serves reads.
-func (n *Node) stillStarting() error {
-	if err := n.unready(); err != nil && !errors.Is(err, record.ErrDiskFull) {
-		return err
-	}
-	if !n.view.CaughtUp() || n.whyUnknown() != nil {
-		return errors.New("the metadata has the ports of its last start")
-	}
-	return n.features.Pending()
-}
-
-// Close closes Client, stops the node, waits for its goroutines and removes a temporary directory. It returns the cause
-// if the node had failed. It may be called again.
+// Close gives the producers of Client up to 5 s for their buffered records. Then it closes Client, stops the node,
+// waits for its goroutines and removes a temporary directory. The error counts the records that were dropped, and has
+// the cause if the node had failed and not recovered. Close may be called again.
 func (e *Embedded) Close() error {
 	e.closing.Do(func() {
 		if e.Client != nil {
-			_ = e.Client.Close() // it returns nil
+			ctx, cancel := context.WithTimeout(context.Background(), closeFlushTimeout)
+			defer cancel()
+			e.closeErr = e.Client.Shutdown(ctx)
 		}
-		if e.stop != nil {
-			e.stop()
-			<-e.stopped
+		if e.runner != nil {
+			e.closeErr = errors.Join(e.closeErr, e.runner.close())
 		}
 		if e.temporary != "" {
-			e.err = errors.Join(e.err, os.RemoveAll(e.temporary))
+			e.closeErr = errors.Join(e.closeErr, os.RemoveAll(e.temporary))
 		}
 	})
-	return e.err
+	return e.closeErr
 }

@@ -72,7 +72,7 @@ func (n *Node) missing() known.Gap {
 
 // admitClients acts on what the node has learnt. The caller has checked the open connections since it read the gap.
 func (n *Node) admitClients(gap known.Gap) {
-	if gap == known.Nothing {
+	if gap == known.Nothing && !n.awaitsFirstAdmin() {
 		n.knows.isComplete.Store(true)
 		n.knows.endWait()
 	}
@@ -94,10 +94,20 @@ var unknownPolicy = &rights.Policy{Unknown: true}
 
 // clientPolicy returns the users and rules by which all ports judge clients.
 func (n *Node) clientPolicy() *rights.Policy {
-	if !n.knows.isComplete.Load() && known.MayHaveUsers(n.hasCredential(), n.hadUsers()) {
+	if !n.knows.isComplete.Load() && n.mayHaveUsers() {
 		return unknownPolicy
 	}
 	return n.view.Picture().Policy()
+}
+
+func (n *Node) mayHaveUsers() bool {
+	return n.opts.expectsAdmin || known.MayHaveUsers(n.hasCredential(), n.hadUsers())
+}
+
+// awaitsFirstAdmin reports whether Embed has yet to make the first user of this single node.
+func (n *Node) awaitsFirstAdmin() bool {
+	p := n.view.Picture()
+	return n.opts.expectsAdmin && !p.Policy().Closed() && len(p.NodesSorted()) <= 1
 }
 
 func (n *Node) hasCredential() bool {

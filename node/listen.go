@@ -32,6 +32,9 @@ func (b *base) listen(setting, addr string) (net.Listener, error) {
 
 // listenWatched is listen for a caller that shuts the port.
 func (b *base) listenWatched(setting, addr string) (*watchedListener, error) {
+	if i := len(b.watched); i < len(b.opts.keptPorts) {
+		addr = atPort(addr, b.opts.keptPorts[i])
+	}
 	cfg := bind.Config{Addr: addr, Listen: b.bindSocket}
 	cfg.Bound = func(ln net.Listener) {
 		b.log.Info("an address is bound", "setting", setting, "addr", ln.Addr().String())
@@ -47,6 +50,12 @@ func (b *base) listenWatched(setting, addr string) (*watchedListener, error) {
 	w := &watchedListener{Listener: port, port: port, setting: setting, addr: addr, epoch: b.started, adopt: b.adopt}
 	b.watched = append(b.watched, w)
 	return w, nil
+}
+
+// atPort returns HOST:PORT with another port.
+func atPort(addr string, port uint16) string {
+	host, _, _ := net.SplitHostPort(addr) // The settings are checked.
+	return net.JoinHostPort(host, strconv.Itoa(int(port)))
 }
 
 // bindSocket binds one address, on the machine or in a simulator.

@@ -61,8 +61,9 @@ func (f *mqttFront) listenDefault() error {
 	if err == nil {
 		f.listeners = append(f.listeners, mqttListener{f.deps.trust.DefaultListener(), ln})
 	}
-	if !errors.Is(err, syscall.EADDRINUSE) || f.cfg.MQTTAddr != config.Default().MQTTAddr ||
-		f.cfg.Source("mqtt-addr") != "default" {
+	isDefault := f.cfg.MQTTAddr == config.Default().MQTTAddr && f.cfg.Source("mqtt-addr") == "default"
+	isChosen := f.opts.embedded || !isDefault
+	if isChosen || !errors.Is(err, syscall.EADDRINUSE) {
 		return err
 	}
 	serves := "no MQTT"

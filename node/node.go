@@ -116,6 +116,13 @@ type Options struct {
 	network config.Network
 	// boot replaces the boot of the machine in tests.
 	boot machineBoot
+
+	// embedded is set by Embed. The program has then chosen every port, and its cluster.
+	embedded bool
+	// keptPorts has the ports of the node that this node replaces, in the order of base.watched.
+	keptPorts []uint16
+	// expectsAdmin holds clients back while a single node has no user, because Embed is about to make the first user.
+	expectsAdmin bool
 }
 
 // shutdownTimeout bounds each step of a graceful stop.
@@ -175,11 +182,12 @@ type Node struct {
 
 // shutdownState is the state of a node that stops or has failed.
 type shutdownState struct {
-	stopping atomic.Bool           // it refuses new requests
-	failed   atomic.Pointer[error] // why it can no longer write
-	frozen   chan struct{}         // closed when the store has stopped writing
-	freeze   sync.Once             // closes frozen
-	reopen   atomic.Bool           // the disk takes writes again, so the process should make a new Node
+	stopping  atomic.Bool           // it refuses new requests
+	failed    atomic.Pointer[error] // why it can no longer write
+	hasFailed chan struct{}         // closed when failed is set
+	frozen    chan struct{}         // closed when the store has stopped writing
+	freeze    sync.Once             // closes frozen
+	reopen    atomic.Bool           // the disk takes writes again, so the process should make a new Node
 }
 
 // Addrs has the addresses that a node listens at.
@@ -262,6 +270,7 @@ func newNode(cfg Config, opts Options) *Node {
 	n.knows.waitOver = make(chan struct{})
 	n.knows.catchUp.over = make(chan struct{})
 	n.knows.catchUp.stopping, n.knows.catchUp.stop = context.WithCancel(n.ctx)
+	n.shutdown.hasFailed = make(chan struct{})
 	n.shutdown.frozen = make(chan struct{})
 	n.signals.changed = make(chan struct{}, 1)
 	n.signals.reports.wakeup = make(chan struct{}, 1)
@@ -493,6 +502,9 @@ func (n *Node) parts() []part {
 	if n.opts.Reopen {
 		parts = append(parts, n.runReopen)
 	}
+	if n.opts.embedded {
+		parts = append(parts, n.stopAfterLastingFailure)
+	}
 	return parts
 }
 
@@ -663,6 +675,7 @@ func (n *Node) fail(err error) {
 		err = errors.New("unknown fault")
 	}
 	if n.shutdown.failed.CompareAndSwap(nil, &err) {
+		close(n.shutdown.hasFailed)
 		kind := board.EventDisk
 		if join.IsTwin(err) || errors.Is(err, metadata.ErrNodeIDTaken) || errors.Is(err, metadata.ErrNodeBanned) {
 			kind = board.EventMembership

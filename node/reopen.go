@@ -20,6 +20,9 @@ import (
 // reopenEvery is the pause between two tries whether the disk takes writes again.
 const reopenEvery = 5 * time.Second
 
+// freezeDelay is how long a store may take after a failed write to report that it has stopped writing.
+const freezeDelay = time.Second
+
 // identityFile is a file that every data directory has.
 const identityFile = "identity"
 
@@ -71,6 +74,22 @@ func (n *Node) runReopen(ctx context.Context) {
 			return
 		}
 		loop.Blocked(err)
+	}
+}
+
+// stopAfterLastingFailure stops a node that has failed in a way that runReopen does not mend, so that Run returns the
+// cause. The node first gets the time that a halted node needs to inform the others.
+func (n *Node) stopAfterLastingFailure(ctx context.Context) {
+	select {
+	case <-n.shutdown.hasFailed:
+	case <-ctx.Done():
+		return
+	}
+	select {
+	case <-time.After(haltDelay + freezeDelay):
+		n.cancel()
+	case <-n.shutdown.frozen:
+	case <-ctx.Done():
 	}
 }
 

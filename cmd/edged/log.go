@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"edged/internal/base/loglimit"
 	"edged/node/config"
 	"edged/terminal"
 )
@@ -24,7 +25,7 @@ func newLogger(cfg config.Config) (*slog.Logger, *slog.LevelVar) {
 	if onJournal(os.Stderr, os.Getenv("JOURNAL_STREAM")) {
 		handler = newJournalHandler(os.Stderr, cfg, level)
 	}
-	return slog.New(newLimiter(newVersionStamp(handler))), level
+	return slog.New(loglimit.New(newVersionStamp(handler))), level
 }
 
 func newHandler(w io.Writer, cfg config.Config, level slog.Leveler, replace func([]string, slog.Attr) slog.Attr) slog.Handler {

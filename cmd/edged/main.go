@@ -24,7 +24,7 @@ import (
 	"edged/internal/base/secret"
 	"edged/internal/data/place"
 	"edged/internal/edgectl"
-	"edged/internal/progress"
+	"edged/internal/reopen"
 	"edged/mdns"
 	"edged/node"
 	"edged/node/board"
@@ -200,16 +200,8 @@ func addSpareProc() {
 	}
 }
 
-// After a disk failure the next node starts after reopenPause. The pause doubles each time, up to reopenPauseMax, and
-// begins again at reopenPause after a node has run for steadyFor.
-const (
-	reopenPause    = time.Second
-	reopenPauseMax = 5 * time.Minute
-	steadyFor      = 10 * time.Minute
-)
-
 // maxTimeWithoutNode bounds how long the process may be without a running node: the longest pause, and a slow start after it.
-const maxTimeWithoutNode = reopenPauseMax + 15*time.Minute
+const maxTimeWithoutNode = reopen.MaxPause + 15*time.Minute
 
 // alive returns an error if a node is stuck, as node.Node.Alive does.
 type alive func(context.Context) error
@@ -237,24 +229,14 @@ func livenessCheck(running func() alive) alive {
 // runWithReopen calls runNode again, with backoff, while it returns a node.ReopenError: the disk failed and accepts writes
 // again.
 func runWithReopen(ctx context.Context, running *atomic.Pointer[node.Node], status func(string), runNode func(context.Context) error) error {
-	pause := reopenPause
-	for {
-		began := time.Now()
-		err := runNode(ctx)
-		var reopen *node.ReopenError
-		if !errors.As(err, &reopen) || ctx.Err() != nil {
-			return err
-		}
-		if time.Since(began) > steadyFor {
-			pause = reopenPause
+	return reopen.Loop(ctx, runNode, func(err error) bool {
+		if !errors.As(err, new(*node.ReopenError)) {
+			return false
 		}
 		running.Store(nil)
 		status("waiting for the disk")
-		if !progress.Sleep(ctx, pause) {
-			return err
-		}
-		pause = min(2*pause, reopenPauseMax)
-	}
+		return true
+	})
 }
 
 // built returns when the sources were committed, or the zero time if that is not known.

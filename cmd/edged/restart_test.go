@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/internal/reopen"
 	"edged/node"
 )
 
@@ -15,6 +16,7 @@ import (
 // other end is the end.
 func TestRestarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const steadyFor = reopen.SteadyFor
 		other := errors.New("another fault")
 		var at []time.Duration
 		began := time.Now()

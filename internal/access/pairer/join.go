@@ -61,7 +61,8 @@ func (s *Service) mayJoin(cfg config.Config, call pairing.JoinCall) error {
 	case s.joining.Load():
 		return errors.New("this node is joining a cluster already")
 	case !s.Restarts:
-		return errors.New("the program that runs this node cannot restart it, so it cannot join by a code")
+		return errors.New("this node is part of another program, so it cannot join by a code; " +
+			"that program names the cluster in the node's settings Cluster and Join")
 	case slices.ContainsFunc(s.codes.Keys(), func(k []byte) bool { return string(k) == string(call.Code) }):
 		return errors.New("this node has printed the code; paste the line on the new device")
 	case len(s.View.Up()) > 1:

@@ -1,4 +1,4 @@
-package main
+package loglimit
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ import (
 func TestLimiter_aRepeatedFailureIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		log := slog.New(newLimiter(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})))
+		log := slog.New(New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})))
 		for range 4 * 60 * 3 { // three minutes, four a second
 			log.With("from", "10.0.0.9").Warn("peer refused")
 			time.Sleep(time.Second / 4)
@@ -40,7 +40,7 @@ func TestLimiter_aRepeatedFailureIsCounted(t *testing.T) {
 func TestLimiter_eachNodeHasItsOwnCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		log := slog.New(newLimiter(slog.NewTextHandler(&out, nil)))
+		log := slog.New(New(slog.NewTextHandler(&out, nil)))
 		for port := range 100 {
 			log.Info("peer connected", "node", 1000, "addr", fmt.Sprint("10.0.0.9:", port))
 		}
@@ -56,7 +56,7 @@ func TestLimiter_eachNodeHasItsOwnCount(t *testing.T) {
 func TestLimiter_isBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		l := newLimiter(slog.NewTextHandler(&out, nil)).(*limiter)
+		l := New(slog.NewTextHandler(&out, nil)).(*limiter)
 		for i := range 10 * maxCounted {
 			slog.New(l).Info("message", "node", i)
 			if i == 5*maxCounted {

@@ -1,4 +1,5 @@
-package main
+// Package loglimit keeps a message that repeats from filling the log.
+package loglimit
 
 import (
 	"context"
@@ -34,7 +35,8 @@ type repeated struct {
 	dropped int
 }
 
-func newLimiter(inner slog.Handler) slog.Handler {
+// New returns a handler that passes messages to inner, and leaves out those that repeat too often.
+func New(inner slog.Handler) slog.Handler {
 	return &limiter{inner, &counted{of: map[string]*repeated{}}}
 }
 

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"edged/login"
+	"edged/record"
+	"edged/rights"
+)
+
+// This file has the steps of a start for EmbedOptions.User.
+
+// checkUser refuses options with which no client could sign in.
+func (o EmbedOptions) checkUser() error {
+	if (o.User == "") != (o.Password == "") {
+		return errors.New("only one of EmbedOptions.User and EmbedOptions.Password is set; set both or neither")
+	}
+	return nil
+}
+
+// makeFirstAdmin makes the user on a single node that has no users. The node holds its clients back until then.
+func (o EmbedOptions) makeFirstAdmin(ctx context.Context, n *Node) error {
+	if !n.opts.expectsAdmin {
+		return nil
+	}
+	hasPresentUsers := n.view.CaughtUp() && n.view.Picture().Node(n.view.Self()) != nil
+	if !hasPresentUsers || n.features.Pending() != nil {
+		return record.ErrNotReady
+	}
+	if !n.awaitsFirstAdmin() {
+		return nil
+	}
+	if err := rights.CheckName(o.User); err != nil {
+		return fmt.Errorf("%w: EmbedOptions.User: %w", record.ErrInvalidRequest, err)
+	}
+	keys, err := login.NewKeys(o.Password)
+	if err != nil {
+		return fmt.Errorf("EmbedOptions.Password: %w", err)
+	}
+	return n.users.Add(ctx, rights.User{Name: o.User, Admin: true, Keys: keys})
+}
+
+// checkPassword returns an error if the users of a ready node would turn Embedded.Client away.
+func (o EmbedOptions) checkPassword(_ context.Context, n *Node) error {
+	if o.User == "" {
+		return nil
+	}
+	policy := n.view.Picture().Policy()
+	if !policy.Closed() {
+		n.log.Warn("this cluster has no users, so it admits every client; " +
+			"EmbedOptions.User becomes the first admin only on a single node")
+		return nil
+	}
+	fits := func(key rights.Key) bool { return login.Fits(key, []byte(o.Password)) }
+	if user := policy.User(o.User); user != nil && slices.ContainsFunc(user.Keys, fits) {
+		return nil
+	}
+	const format = "the node has no user %.80q with this password; correct EmbedOptions.User or EmbedOptions.Password"
+	return &lineError{fmt.Sprintf(format, o.User), record.ErrNotSignedIn}
+}
