@@ -316,7 +316,7 @@ func TestFail_isAnEventOfItsKind(t *testing.T) {
 		join.RemovedError(7, "dir"):                       board.EventMembership,
 		syscall.EIO:                                       board.EventDisk,
 	} {
-		n := &Node{base: newBase(Config{}, Options{})}
+		n := newNode(Config{}, Options{})
 		n.board.Events = board.OpenEventLog("", time.Now)
 		n.fail(err)
 		if events, _ := n.board.Events.After(0); len(events) != 1 || events[0].Kind != want {
