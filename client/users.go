@@ -30,6 +30,12 @@ func (a Admin) Users(ctx context.Context) (wire.Users, error) {
 }
 
 // PutUser makes or changes a user. With a password the request gets the keys for it: the password itself stays here.
+// An empty password leaves the password as it is. A new user needs req.New.
+//
+// The first user is always an admin, and from then on all clients have to sign in.
+//
+// The zero value of req.Admin is [wire.AdminNo], which demotes an admin. To change only a password, set it to
+// [wire.AdminAsItIs]. A request that would demote the only admin fails with [record.ErrRefused] and changes nothing.
 func (a Admin) PutUser(ctx context.Context, req wire.PutUserRequest, password string) error {
 	if password != "" {
 		keys, err := login.NewKeys(password)

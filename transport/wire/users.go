@@ -105,17 +105,21 @@ type Rule struct {
 
 // What a PutUserRequest says about the rights of an admin.
 const (
-	AdminAsItIs int16 = -1
-	AdminNo     int16 = 0
-	AdminYes    int16 = 1
+	AdminAsItIs int16 = -1 // AdminAsItIs keeps an admin an admin, and an ordinary user ordinary.
+	AdminNo     int16 = 0  // AdminNo, the zero value, makes the user an ordinary user: it demotes an admin.
+	AdminYes    int16 = 1  // AdminYes makes the user an admin.
 )
 
-// PutUserRequest makes a user, or changes one.
+// PutUserRequest makes or changes a user. The first user of a cluster is an admin, whatever Admin says.
 type PutUserRequest struct {
-	Name      string
-	Admin     int16     // AdminAsItIs, AdminNo or AdminYes
-	Keys      []UserKey // of its password; none: they stay as they are
-	New       bool      // refuse if there is such a user
+	Name string
+	// Admin is AdminAsItIs, AdminNo or AdminYes. The zero value is AdminNo, so a request that only changes a password
+	// needs AdminAsItIs. A request that would demote the only admin is refused.
+	Admin int16
+	// Keys are derived from the password. Without keys, the password stays as it is.
+	Keys []UserKey
+	// New is true to make a user, who must not exist yet. The zero value changes a user, who must exist.
+	New       bool
 	TimeoutMs int32
 }
 

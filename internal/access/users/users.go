@@ -38,10 +38,14 @@ type Config struct {
 }
 
 // Registry serves the requests about users. All its state is in the metadata.
-type Registry struct{ cfg Config }
+type Registry struct {
+	cfg Config
+	// demoting holds a token while an admin is being demoted, so that the next demotion sees the result.
+	demoting chan struct{}
+}
 
 // New returns the Registry of a node.
-func New(cfg Config) *Registry { return &Registry{cfg} }
+func New(cfg Config) *Registry { return &Registry{cfg: cfg, demoting: make(chan struct{}, 1)} }
 
 // Users lists the users and rules; see wire.Broker.
 func (reg *Registry) Users(context.Context) (out wire.Users, err error) {
@@ -224,6 +228,9 @@ func (reg *Registry) proposeWithRoom(ctx context.Context, cmd metadata.Command) 
 func (reg *Registry) Change(ctx context.Context, cmd metadata.Command) error {
 	if c, ok := cmd.(*metadata.ChangeRules); ok {
 		return reg.changeRules(ctx, c)
+	}
+	if name := demotedBy(cmd, reg.cfg.View.Picture().Policy()); name != "" {
+		return reg.demote(ctx, name, cmd)
 	}
 	return reg.changePolicy(ctx, cmd)
 }
