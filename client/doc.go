@@ -22,5 +22,14 @@
 //	go mod tidy
 //	go run .
 //
-// The directory internal/dev/examples has whole programs that produce, consume and follow a new leader.
+// # Examples
+//
+// The file internal/dev/examples/example_test.go has examples that start their own nodes:
+//
+//   - Example_produce creates a topic and writes records.
+//   - Example_consume reads a partition from its start.
+//   - Example_group commits an offset and resumes there.
+//   - Example_leaderChange writes on while a partition gets a new leader.
+//
+// Run them in the checkout with "go test -v ./internal/dev/examples".
 package client
