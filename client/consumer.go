@@ -78,9 +78,13 @@ func (c ConsumerConfig) withDefaults() ConsumerConfig {
 		c.MaxWait = DefaultMaxWait
 	}
 	c.MaxWait = min(c.MaxWait, wire.MaxTimeout)
-	share := c.BufferBytes / int64(max(len(c.Partitions), 1))
-	c.FetchBytes = int32(min(int64(c.FetchBytes), max(share, minFetchBytes)))
+	c.FetchBytes = int32(min(int64(c.FetchBytes), c.bufferShare()))
 	return c
+}
+
+// bufferShare returns one partition's share of BufferBytes.
+func (c ConsumerConfig) bufferShare() int64 {
+	return max(c.BufferBytes/int64(max(len(c.Partitions), 1)), minFetchBytes)
 }
 
 // Message is a record and where it came from.
@@ -147,8 +151,11 @@ func (c *Client) NewConsumer(cfg ConsumerConfig) (*Consumer, error) {
 	return co, nil
 }
 
-// Poll waits for messages: one batch of one partition, or a part of a large one, in the order of its offsets. An
-// error with ErrSkipped reports that reading goes on at another offset; any other error of a
+// Poll waits for messages. It returns the batches of one fetch from one partition, in the order of their offsets.
+// A large fetch takes several calls, and the partitions take turns. A call returns messages or an error, never both,
+// and a partition's error comes after the messages that precede it.
+//
+// An error with ErrSkipped reports that reading goes on at another offset; any other error of a
 // partition ends it, the rest goes on. When ctx ends the error is ctx's, and says what is
 // being retried, if something is.
 //
@@ -324,31 +331,52 @@ func (r *reader) reset(cause error) error {
 	return nil
 }
 
-// deliver decodes the batches one by one, each when the one before has been taken.
+// deliver decodes the batches of a fetch into parts. It begins a part only when Poll has taken the previous part.
 func (r *reader) deliver(batches []byte) error {
+	p := part{tp: r.tp, next: r.next}
 	for batch, err := range record.SplitBatches(batches) {
 		if err == nil {
 			err = batch.Verify()
 		}
-		if err == nil && batch.BaseOffset() > r.next { // offsets are dense
+		if err == nil && batch.BaseOffset() > p.next { // offsets are dense
 			err = fmt.Errorf("%w: the answer begins at offset %d", record.ErrCorrupt, batch.BaseOffset())
 		}
 		if err != nil {
+			if !r.handOver(&p) {
+				return ErrClosed
+			}
 			return r.damaged(err)
 		}
 		r.corrupt = 0
-		for r.next < batch.NextOffset() {
-			p := firstPart(r.tp, batch, r.next)
-			if r.co.cfg.Markers && batch.IsControl() {
-				p.messages = []Message{{Topic: r.tp.Topic, Partition: r.tp.Partition, Marker: true, Record: record.Record{Offset: p.next - 1}}}
-			}
-			if len(p.messages) > 0 && !r.emit(polled{messages: p.messages}) || p.skipped != nil && !r.emit(polled{err: p.skipped}) {
+		for p.next < batch.NextOffset() {
+			if !p.hasRoomFor(batch, r.co.cfg.bufferShare()) && !r.handOver(&p) {
 				return ErrClosed
 			}
-			r.next = p.next
+			if batch.IsControl() {
+				p.addControl(batch, r.co.cfg.Markers)
+			} else {
+				p.add(batch)
+			}
 		}
 	}
+	if !r.handOver(&p) {
+		return ErrClosed
+	}
 	return nil
+}
+
+// handOver gives Poll the messages of a part and then its error, and empties the part. It returns false if the
+// consumer is closed.
+func (r *reader) handOver(p *part) bool {
+	if len(p.messages) > 0 && !r.emit(polled{messages: p.messages}) {
+		return false
+	}
+	if p.skipped != nil && !r.emit(polled{err: p.skipped}) {
+		return false
+	}
+	r.next = p.next
+	*p = part{tp: r.tp, next: r.next}
+	return true
 }
 
 // damaged makes the reader fetch a corrupt response again, since the damage may be from the network. It fails after

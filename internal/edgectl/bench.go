@@ -213,6 +213,7 @@ func benchConsume(c *cli.Context) error {
 			ctx, cancel := cl.WithTimeout(c.Context, c.Duration("timeout"))
 			messages, err = co.Poll(ctx)
 			cancel()
+			messages = messages[:min(int64(len(messages)), want-records)]
 			records += int64(len(messages))
 			for _, m := range messages {
 				bytes += int64(len(m.Key) + len(m.Value))
