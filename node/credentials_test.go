@@ -155,7 +155,8 @@ func TestCredentials_certificatesReplaceTheSecretOfARunningCluster(t *testing.T)
 					t.Fatal(err)
 				}
 				await(t, "a change", func() bool {
-					return n.Broker().PutUser(within(t), wire.PutUserRequest{Name: "ann", Keys: userKeys(t, "another")}) == nil
+					req := wire.PutUserRequest{Name: "ann", Admin: wire.AdminAsItIs, Keys: userKeys(t, "another")}
+					return n.Broker().PutUser(within(t), req) == nil
 				})
 			}
 			await(t, "the end of the secret's connection", func() bool { return old.SetDeadline(time.Time{}) != nil })
