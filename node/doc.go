@@ -26,7 +26,7 @@
 // ...Deps implements.
 //
 //	start and stop      node.go, member.go (joining), identity.go (clones), drain.go, reopen.go (failed disk)
-//	other programs      embed.go (a node inside one), observe.go
+//	other programs      embed.go (a node inside one), embed_start.go, embed_user.go, embed_run.go, observe.go
 //	listeners           ports.go, listen.go (binds them, also when their address comes late), local.go (Unix socket)
 //	the metadata        propose.go (change it), reconcile.go (follow it), placement.go (move replicas)
 //	damage              heal.go, disk.go, stale.go (two replicas), recovery.go (a lost majority), split.go

@@ -51,6 +51,8 @@
 //	handover.go      the cause of a transfer, which each voter learns
 //	reach.go         moving leadership away from a cut link
 //	deposed.go       counting the leaderships that this node loses by its own disk or links
+//	lostleaders.go   counting the leaders that any node loses without a handover
+//	isolation.go     counting the times in which this node hears no peer
 //	undelivered.go   a leader whose heartbeats arrive, and whose records do not
 //	confirm.go       ReadIndex
 //	catchup.go       a read budget for followers that are far behind

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/inputs"
 	"edged/internal/dev/testrun"
 	"edged/internal/nodeproc"
 
@@ -20,6 +21,7 @@ const resumesWithin = 30 * time.Second
 // buildManualsGateway compiles the gateway of the manual, with another address for MQTT, into a folder.
 func buildManualsGateway(t *testing.T, dir, addr string) (program string) {
 	t.Helper()
+	must(t, inputs.Sources("edged/node"))
 	page, err := os.ReadFile("../../docs/reference/embed.md")
 	must(t, err)
 	_, section, _ := strings.Cut(string(page), "## A gateway")
@@ -65,7 +67,7 @@ func overheat(t *testing.T, addr, room string) {
 
 func TestManual_theGatewayCommandsAndResumesAfterAKill(t *testing.T) {
 	t.Parallel()
-	testrun.SkipIn(t, testrun.Light|testrun.Slowed)
+	testrun.SkipIn(t, testrun.Light|testrun.Slowed, "it links a program")
 	dir := t.TempDir()
 	addr := nodeproc.FreePort(nodeproc.Loopback())
 	command := nodeproc.Command{Line: []string{buildManualsGateway(t, dir, addr)}, Log: filepath.Join(dir, "log")}
