@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 	"edged/internal/dev/testrun"
 	"edged/internal/nodeproc"
 
-	paho "github.com/eclipse/paho.mqtt.golang"
+	"github.com/eclipse/paho.mqtt.golang/packets"
 )
 
 // resumesWithin lies below the 45 s for which a group waits for a killed member without an instance id.
@@ -36,32 +37,48 @@ func buildManualsGateway(t *testing.T, dir, addr string) (program string) {
 	return program
 }
 
-func resultOf(token paho.Token) error {
-	token.Wait()
-	return token.Error()
+// awaitPacket sends a packet, and returns the next packet of the wanted type.
+func awaitPacket[Wanted packets.ControlPacket](t *testing.T, device net.Conn, sent packets.ControlPacket) Wanted {
+	t.Helper()
+	must(t, sent.Write(device))
+	for {
+		packet, err := packets.ReadPacket(device)
+		must(t, err)
+		if wanted, ok := packet.(Wanted); ok {
+			return wanted
+		}
+	}
+}
+
+func reading(topic, value string) *packets.PublishPacket {
+	header := packets.FixedHeader{MessageType: packets.Publish}
+	return &packets.PublishPacket{FixedHeader: header, TopicName: topic, Payload: []byte(value)}
 }
 
 // overheat plays the devices of a room that gets too warm, and returns when the room's fan has got its command.
 func overheat(t *testing.T, addr, room string) {
 	t.Helper()
-	device := paho.NewClient(paho.NewClientOptions().AddBroker(addr).SetAutoReconnect(false))
-	must(t, nodeproc.Await(resumesWithin, 50*time.Millisecond, func() error { return resultOf(device.Connect()) }))
-	defer device.Disconnect(0)
-	commands := make(chan string, 3)
-	fans := map[string]byte{"home/cellar/fan": 1, "home/" + room + "/fan": 1}
-	must(t, resultOf(device.SubscribeMultiple(fans, func(_ paho.Client, m paho.Message) {
-		commands <- m.Topic() + " " + string(m.Payload())
-	})))
-	must(t, resultOf(device.Publish("home/cellar/humidity", 1, false, "80")))
-	must(t, resultOf(device.Publish("home/cellar/temperature", 1, false, "12")))
-	must(t, resultOf(device.Publish("home/"+room+"/temperature", 1, false, "35")))
-	select {
-	case got := <-commands:
-		if want := "home/" + room + "/fan on"; got != want {
-			t.Errorf("the first command is %q, want %q", got, want)
-		}
-	case <-time.After(resumesWithin):
-		t.Fatalf("the fan of the %s has got no command", room)
+	var device net.Conn
+	must(t, nodeproc.Await(resumesWithin, 50*time.Millisecond, func() (err error) {
+		device, err = net.Dial("tcp", addr)
+		return err
+	}))
+	defer func() { _ = device.Close() }()
+	must(t, device.SetDeadline(time.Now().Add(resumesWithin)))
+	awaitPacket[*packets.ConnackPacket](t, device, &packets.ConnectPacket{
+		FixedHeader:  packets.FixedHeader{MessageType: packets.Connect},
+		ProtocolName: "MQTT", ProtocolVersion: 4, CleanSession: true,
+	})
+	fan := "home/" + room + "/fan"
+	awaitPacket[*packets.SubackPacket](t, device, &packets.SubscribePacket{
+		FixedHeader: packets.FixedHeader{MessageType: packets.Subscribe, Qos: 1},
+		MessageID:   1, Topics: []string{"home/cellar/fan", fan}, Qoss: []byte{0, 0},
+	})
+	must(t, reading("home/cellar/humidity", "80").Write(device))
+	must(t, reading("home/cellar/temperature", "12").Write(device))
+	command := awaitPacket[*packets.PublishPacket](t, device, reading("home/"+room+"/temperature", "35"))
+	if command.TopicName != fan || string(command.Payload) != "on" {
+		t.Errorf("the first command is %v, want on for %s", command, fan)
 	}
 }
 
