@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"unicode"
@@ -72,8 +73,29 @@ func (t *Text) advance(matched int, r rune) int {
 	return matched + 1
 }
 
-// In reports whether data has the text. The data may be binary. In allocates nothing.
+// In reports whether data has the text, as it is stored or with JSON's escapes decoded. The data may be binary. In
+// allocates nothing.
 func (t *Text) In(data []byte) bool {
+	if t.inStored(data) {
+		return true
+	}
+	return bytes.IndexByte(data, backslash) >= 0 && t.inUnescaped(data)
+}
+
+func (t *Text) inUnescaped(data []byte) bool {
+	matched := 0
+	for len(data) > 0 {
+		r, size := decodeUnescaped(data)
+		matched = t.advance(matched, r)
+		if matched == len(t.letters) {
+			return true
+		}
+		data = data[size:]
+	}
+	return false
+}
+
+func (t *Text) inStored(data []byte) bool {
 	matched := 0
 	for i := 0; i < len(data); {
 		if matched == 0 && !t.begins[data[i]] {

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"unicode"
@@ -41,6 +42,18 @@ func TestText_isAPlainSubstringInAnyCase(t *testing.T) {
 		{"ab", "a\xffb", false},
 		{"\ufffd", "\xff", false},
 		{"\ufffd", "\ufffd", true},
+		{"küche", `{"room": "K\u00fcche"}`, true},
+		{"küche", `K\u00DCCHE`, true},
+		{`K\u00fc`, `K\u00fcche`, true},
+		{"küche", `K\\u00fcche`, false},
+		{"🔥!", `\ud83d\udd25!`, true},
+		{"ü", `\ud83d\u00fc`, true},
+		{"\ufffd", "\\ud83d\xff", false},
+		{"a/b\t\"c\"", `a\/b\t\"c\"`, true},
+		{`C:\new`, `C:\new`, true},
+		{`C:\new`, `"C:\\new"`, true},
+		{"ü", `\u00f \u00f`, false},
+		{`ü\`, `\u00fc\`, true},
 	} {
 		if got := mustText(t, c.text).In([]byte(c.data)); got != c.want {
 			t.Errorf("%q in %q: %v", c.text, c.data, got)
@@ -68,7 +81,7 @@ func TestNewText_refusesWhatIsLongOrNoText(t *testing.T) {
 
 func TestSelection_comparesATextWithoutAllocating(t *testing.T) {
 	s := Selection{Contains: mustText(t, "tür")}
-	r := &record.Record{Key: []byte("Küche/Tor"), Value: []byte(strings.Repeat("TÜ\xff", 1000) + "TÜR")}
+	r := &record.Record{Key: []byte("Küche/Tor"), Value: []byte(strings.Repeat("TÜ\xff\\uzzzz", 1000) + `T\u00dcR`)}
 	selected := false
 	if n := testing.AllocsPerRun(10, func() { selected = s.Selects(r) }); n > 0 || !selected {
 		t.Errorf("%v allocations, and selected is %v", n, selected)
@@ -77,6 +90,7 @@ func TestSelection_comparesATextWithoutAllocating(t *testing.T) {
 
 func FuzzText(f *testing.F) {
 	f.Add("aaü", []byte("\xc3aAaÜ"))
+	f.Add("ü🔥/", []byte(`\u00DC\ud83d\udd25\/`))
 	f.Fuzz(func(t *testing.T, text string, data []byte) {
 		found, _ := NewText(text)
 		if found == nil {
@@ -88,8 +102,17 @@ func FuzzText(f *testing.F) {
 				want = want || (utf8.Valid(data[from:to]) && strings.EqualFold(string(data[from:to]), text))
 			}
 		}
-		if found.In(data) != want {
+		if found.inStored(data) != want {
 			t.Errorf("%q in %q should be %v", text, data, want)
+		}
+		got := found.In(data)
+		var shown string
+		isJSON := json.Unmarshal([]byte(`"`+string(data)+`"`), &shown) == nil
+		if isJSON && !strings.ContainsRune(shown, utf8.RuneError) {
+			want = want || found.inStored([]byte(shown))
+			if got != want {
+				t.Errorf("%q in the JSON string %q should be %v", text, data, want)
+			}
 		}
 	})
 }
