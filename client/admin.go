@@ -187,7 +187,8 @@ func (r *changeRoute) failed(ctx context.Context, addr string, err error) retryA
 	}
 	var nl *record.NotLeaderError
 	v := r.anyNodeRoute.failed(ctx, addr, err)
-	if v != noRetry && !errors.As(err, &nl) {
+	wasTurnedAway := errors.As(err, &nl) || errors.Is(err, record.ErrNotReady)
+	if v != noRetry && !wasTurnedAway {
 		r.unsure = true
 	}
 	return v

@@ -104,6 +104,21 @@ func TestAdmin_lostAnswers(t *testing.T) {
 	})
 }
 
+func TestAdmin_aStartingNodeHasCreatedNoTopic(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.addTopic("t", 1)
+		var refusal error = record.ErrNotReady
+		c.nodes[0].asked = func(string) (bool, error) {
+			defer func() { refusal = nil }()
+			return false, refusal
+		}
+		_, err := c.client().Admin().CreateTopic(ctxFor(t, time.Minute), wire.CreateTopicRequest{Name: "t"})
+		if !errors.Is(err, record.ErrTopicExists) {
+			t.Errorf("CreateTopic returns %v for a topic that existed before", err)
+		}
+	})
+}
+
 // What was made through one node can be changed at once, although the node that is asked has not heard of it.
 func TestAdmin_asksTheLeaderForWhatANodeDoesNotKnow(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *fakeCluster) {

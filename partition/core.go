@@ -376,7 +376,7 @@ func (c *Core) fail(err error) {
 		return
 	}
 	c.failed = fmt.Errorf("%w: %v", record.ErrStorage, err)
-	c.log.Error("storage failed: this node serves reads only until it is restarted", "err", err)
+	c.log.Error("storage failed: this node serves reads only until it reopens its store", "err", err)
 	for _, g := range c.order {
 		if g.damaged == nil {
 			g.raft.role, g.raft.lead, g.raft.serving = RoleFollower, 0, false
