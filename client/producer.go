@@ -62,7 +62,8 @@ type ProducerConfig struct {
 	InFlight int
 	// BufferBytes bounds what has been taken and not been answered. Produce waits at the bound.
 	BufferBytes int64
-	// DeliveryTimeout is how long after Produce a record is given up. A large record gets record.TransferTime more.
+	// DeliveryTimeout is how long after Produce a record is given up, together with the later records of its batch.
+	// A large record gets record.TransferTime more.
 	// The time starts afresh while the record, or an earlier record of its partition, waits for a quota.
 	DeliveryTimeout time.Duration
 	// StopAtError ends the producer with the first record that fails: nothing that was not on its way by
