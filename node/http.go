@@ -38,7 +38,8 @@ func (n *Node) serveHTTP() {
 	mux.Handle("/", n.httpWhenKnown(n.requireTLS(n.ports.trust.CheckCertificate, dropAbandonedAcks(n.ports.web))))
 	conns := n.ports.httpConns
 	s := &http.Server{
-		Handler: conns.unlessRefused(mux), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
+		Handler:           conns.unlessRefused(n.refuseMQTTUpgrades(mux)),
+		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
 		WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 		ConnState: conns.track,
 		ConnContext: func(ctx context.Context, nc net.Conn) context.Context {
@@ -50,7 +51,7 @@ func (n *Node) serveHTTP() {
 	n.ports.httpServer = s
 	accepting, stopAccepting := context.WithCancel(n.ctx)
 	ln := chanListener{n.ports.http, make(chan net.Conn), accepting.Done(), stopAccepting}
-	accept := transport.New(transport.Config{
+	accept := n.newNonMQTTServer(httpPortUse, transport.Config{
 		MaxConns: n.memory.conns, Limited: n.limitedAt, Logger: n.log,
 		Secure: n.auditCertificates("HTTP", n.ports.trust.SecureHTTP),
 		Route:  func([4]byte) transport.Handler { return ln.deliver },

@@ -124,7 +124,7 @@ func (n *Node) openPorts() (err error) {
 	}))
 	n.openPairer()
 	// The native port also carries the connections of clients that other nodes relay.
-	n.ports.accept = transport.New(transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true,
+	n.ports.accept = n.newNonMQTTServer(nativePortUse, transport.Config{MaxConns: 3 * n.memory.conns, AwaitClaim: true,
 		Limited: n.limitedAt, Logger: n.log, Secure: n.auditCertificates("native", n.secureNative),
 		Route: n.routeNative})
 	n.openLocal()
@@ -210,7 +210,7 @@ func (n *Node) openKafka() error {
 	}))
 	for _, l := range n.ports.kafka {
 		handle := n.kafkaHandler(l.name)
-		l.accept = transport.New(transport.Config{
+		l.accept = n.newNonMQTTServer(kafkaPortUse, transport.Config{
 			MaxConns: 2 * n.memory.conns, AwaitClaim: true, Limited: n.limitedAt, FirstByteTimeout: kafkaFirstByte,
 			Logger: n.log, Secure: n.afterCatchUp(n.auditCertificates("Kafka", n.secureKafka)),
 			Route: func([4]byte) transport.Handler { return handle },

@@ -36,6 +36,7 @@ func (l Listener) sentences(node string) string {
 		place += " of " + l.Host
 	}
 	text := fmt.Sprintf("%s listens on %s, and demands %s.", node, place, l.demands())
+	text += " The port also takes MQTT over WebSocket."
 	if l.Anonymous {
 		text += " Anonymous clients may connect too."
 	}

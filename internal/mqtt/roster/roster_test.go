@@ -70,9 +70,11 @@ func TestSentences_sayWhatAListenerDemands(t *testing.T) {
 		{Host: "192.0.2.1", Port: 8883, OffersTLS: true, TLS: true, Certificate: true},
 	})
 	want := []string{
-		"pi1 listens on port 1883, and demands a user with a password. Anonymous clients may connect too. " +
+		"pi1 listens on port 1883, and demands a user with a password. The port also takes MQTT over WebSocket. " +
+			"Anonymous clients may connect too. " +
 			"The port has no TLS.",
-		"pi1 listens on port 8883 of 192.0.2.1, and demands TLS and a client certificate.",
+		"pi1 listens on port 8883 of 192.0.2.1, and demands TLS and a client certificate. " +
+			"The port also takes MQTT over WebSocket.",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"edged/transport/wire"
+)
+
+func TestWrongPort_isRefusedAtOnceAndNamesTheRightPort(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startClusterWith(t, 1, func(c *Config, _ *Options) { c.MQTTAddr = "127.0.0.1:0" })[0]
+		const upgrade = "GET /hunter HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n"
+		connect := connectWithKeepAlive("hunter2")
+		right := fmt.Sprintf("port %d", portOf(n.mqtt.addrs()[0]))
+		for i, c := range []struct {
+			at           net.Addr
+			sent, spoken string
+		}{
+			{n.ports.http.Addr(), connect, "MQTT"},
+			{n.ports.kafka[0].ln.Addr(), connect, "MQTT"},
+			{n.ports.native.Addr(), connect, "MQTT"},
+			{n.ports.http.Addr(), upgrade, "MQTT over WebSocket"},
+		} {
+			start := time.Now()
+			sendUntilClosed(t, mustDial(t, c.at.String()), c.sent)
+			if took := time.Since(start); took >= time.Second {
+				t.Errorf("the refusal took %v", took)
+			}
+			const line = "MQTT wrong_port / %d: the client speaks %s to port %d,"
+			wantRefusals(t, n, fmt.Sprintf(line, i+1, c.spoken, portOf(c.at)))
+			for _, l := range n.ports.auth.Refusals() {
+				if !strings.Contains(l.Advice, right) {
+					t.Errorf("no %s in %q", right, l.Advice)
+				}
+			}
+		}
+	})
+}
+
+func TestWrongPort_adviceNamesEachPortOrSaysThatMQTTIsOff(t *testing.T) {
+	t.Parallel()
+	ports := []wire.Port{{Number: 1883}, {Number: 8883, TLS: true}, {Number: 1883}}
+	for want, got := range map[string]string{
+		"to port 1883 or port 8883 with TLS.": wrongPortAdvice(ports, false),
+		"own machine":                         wrongPortAdvice([]wire.Port{{Number: 1883, Loopback: true}}, false),
+		"mqtt-addr is off":                    wrongPortAdvice(nil, false),
+		"witness":                             wrongPortAdvice(nil, true),
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %q in %q", want, got)
+		}
+	}
+}
