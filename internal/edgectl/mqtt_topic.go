@@ -87,7 +87,7 @@ func withMQTTHint(c *cli.Context, err error) error {
 		return fmt.Errorf("%w; for the MQTT topic of that name type `%s %s`", err, c.Command.HelpName, shellQuoted("mqtt:"+arg))
 	case reads && (c.String("user") != "" || c.String("tls-cert") != ""):
 		return fmt.Errorf("%w; a user sees stored MQTT messages after `edgectl acl allow USER read history:`", err)
-	case !reads && filter != "":
+	case !reads && filter != "" && c.Command.HelpName != "edgectl produce": // That command has withPublishHint.
 		return fmt.Errorf("%w; an MQTT topic needs no setup: `mosquitto_pub -t %s -l` writes it, and `edgectl consume %s` reads it",
 			err, shellQuoted(filter), shellQuoted(arg))
 	}

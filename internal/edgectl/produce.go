@@ -56,6 +56,12 @@ on stderr counts the records that were acknowledged.
 
 A --header without = may be NAME:VALUE. A NAME alone has a null value.
 
+To try a device, send it an MQTT message. The key is the MQTT topic:
+  echo ON | edgectl produce mqtt --key home/door --header 'mqtt=qos=1 retain'
+Without the word retain, the message is not retained. Connect the device
+first: the log topic mqtt appears when a client subscribes or publishes. If
+mqtt-map stores the MQTT topic in another log topic, name that log topic.
+
 With --from-json, a line is an object such as
   {"key": "hall", "value": 21.5, "timestamp": "2026-12-25T18:00:00Z"}
 The timestamp is RFC 3339, or milliseconds since 1970. A value that is a number
@@ -227,6 +233,7 @@ func (r *production) run() error {
 	r.start = time.Now()
 	ctx, cancel := context.WithTimeout(r.c.Context, r.c.Duration("timeout"))
 	n, err := r.cl.PartitionCount(ctx, r.topic)
+	err = withPublishHint(ctx, r.cl.Admin(), r.topic, err)
 	cancel()
 	if err != nil {
 		return err
