@@ -89,7 +89,7 @@ func negotiate(p *mqtt.Packet, me mqttstate.Owner, largestPacket int, maxExpiry 
 	switch {
 	case len(t.ID) > maxClientID:
 		return mqttsession.Terms{Version: t.Version}, nil, &mqtt.Error{Code: mqtt.BadClientID, Text: fmt.Sprintf(
-			"the client id has %d bytes; at most %d are allowed", len(t.ID), maxClientID)}
+			"the client id has %d bytes, but at most %d are allowed", len(t.ID), maxClientID)}
 	case t.ID == "" && !in.Clean && t.Version != mqtt.V5:
 		return t, nil, &mqtt.Error{Code: mqtt.BadClientID, Text: "a client without an id has no session to come back to"}
 	case t.ID == "" && t.Version == mqtt.V31:

@@ -53,8 +53,9 @@ func (c *conn) checkWillSize() {
 		topic, _, _ = strings.Cut(rest, "/")
 	}
 	if size, most := len(w.Topic)+len(w.Payload), int(cfg.LargestBatch(topic)); size > most {
-		cfg.Desk.Limited(c.identity.Who, fmt.Errorf("the will of MQTT client %.80q has %d bytes, and log topic %.80q takes %d; "+
-			"it will be dropped unless you raise max.message.bytes", c.s.ID, size, topic, most))
+		cfg.Desk.Limited(c.identity.Who, fmt.Errorf(
+			"the will of MQTT client %.80q has %d bytes, and log topic %.80q takes only %d; "+
+				"it will be dropped unless you raise max.message.bytes", c.s.ID, size, topic, most))
 	}
 }
 

@@ -43,7 +43,8 @@ func (c *Config) filtersAllow(count, text int) error {
 		}
 		most, mostText, advice = min(most, legacyMaxFilters), minFilterText, "for more, "+mqttstate.UpgradeAdvice
 	}
-	return &mqtt.Error{Code: mqtt.Quota, Text: fmt.Sprintf("a client has at most %d filters, with %d KiB; %s", most, mostText>>10, advice)}
+	const format = "a subscription is refused, because a client has at most %d filters, with %d KiB; %s"
+	return &mqtt.Error{Code: mqtt.Quota, Text: fmt.Sprintf(format, most, mostText>>10, advice)}
 }
 
 func (c *Config) sessionLimits() mqttstate.SessionLimits {

@@ -233,7 +233,8 @@ func (c *conn) resolveAlias(p *mqtt.Packet) error {
 	}
 	alias := uint16(v.Number)
 	if alias == 0 || alias > maxAliases {
-		return &mqtt.Error{Code: mqtt.BadAlias, Text: fmt.Sprintf("topic alias %d; 1 to %d are allowed", alias, maxAliases)}
+		text := fmt.Sprintf("topic alias %d is outside the range of 1 to %d", alias, maxAliases)
+		return &mqtt.Error{Code: mqtt.BadAlias, Text: text}
 	}
 	if p.Topic == "" {
 		if p.Topic = c.aliases[alias]; p.Topic == "" {

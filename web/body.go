@@ -75,7 +75,7 @@ func (x *exchange) readBody(ctx context.Context, limit int) ([]byte, error) {
 		return nil, err
 	}
 	if x.r.ContentLength > int64(limit) {
-		return nil, tooLarge("the body has %d bytes; at most %d are taken, unless the topic's max.message.bytes is raised",
+		return nil, tooLarge("the body has %d bytes, but at most %d are taken; raise the topic's max.message.bytes",
 			x.r.ContentLength, limit)
 	}
 	most := limit

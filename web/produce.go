@@ -103,7 +103,8 @@ func (x *exchange) store(topic string) (out []written, single bool, size int, er
 		stored += len(r.Key) + len(r.Value)
 	}
 	if maxStored := limit + maxBody; stored > maxStored { // they exceed the body where each line gets the same key
-		return nil, false, size, tooLarge("with the key on each line the records have %d bytes; at most %d are taken", stored, maxStored)
+		const format = "with the key on each line the records have %d bytes, but at most %d are taken"
+		return nil, false, size, tooLarge(format, stored, maxStored)
 	}
 	size = max(size, stored)
 	if err := x.memory.grow(ctx, int64(stored)); err != nil { // for the batches

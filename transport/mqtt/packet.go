@@ -106,7 +106,7 @@ func ReadHeader(r io.ByteReader, limit int) (first byte, length int, err error) 
 		}
 	}
 	if length > limit {
-		return 0, 0, fault(TooLarge, "a packet of %d bytes; at most %d are taken", length, limit)
+		return 0, 0, fault(TooLarge, "a packet of %d bytes is over the limit of %d bytes", length, limit)
 	}
 	return first, length, nil
 }
@@ -276,7 +276,7 @@ func (r *reader) filters(p *Packet, version byte) {
 			}
 		}
 		if len(p.Filters) == maxPacketFilters {
-			r.fail(Quota, "a packet with over %d filters", maxPacketFilters)
+			r.fail(Quota, "a packet has more than the %d filters that are allowed", maxPacketFilters)
 		}
 		p.Filters = append(p.Filters, f)
 	}

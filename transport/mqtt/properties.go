@@ -164,7 +164,7 @@ func (r *reader) properties(in Kind) Properties {
 		case v.ID == ResponseTopic && strings.ContainsAny(v.Text, "+#"): // MQTT-3.3.2-14
 			sub.fail(ProtocolError, "the Response Topic %.80q has a wildcard, which only filters may have", v.Text)
 		case len(out) == maxProperties:
-			sub.fail(Quota, "there are over %d properties", maxProperties)
+			sub.fail(Quota, "a packet has more than the %d properties that are allowed", maxProperties)
 		}
 		out = append(out, v)
 	}
