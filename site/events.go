@@ -1,6 +1,7 @@
 package site
 
 import (
+	"slices"
 	"strings"
 
 	"edged/transport/wire"
@@ -19,6 +20,26 @@ func forOwner(events []wire.NodeEvent) []wire.NodeEvent {
 			e.Text = reworded(e.Text)
 		}
 		kept = append(kept, e)
+	}
+	return kept
+}
+
+// refusalKinds are the kinds of events that the page folds into one row.
+var refusalKinds = []string{"sign-in", "refusal", "limit", "missing"}
+
+// newest returns the first maxEvents events, and further events in place of the refusals among them. So a client
+// that keeps trying does not hide what else has happened.
+func newest(events []wire.NodeEvent) []wire.NodeEvent {
+	var kept []wire.NodeEvent
+	others := 0
+	for i, e := range events {
+		isRefusal := slices.Contains(refusalKinds, e.Kind)
+		if !isRefusal {
+			others++
+		}
+		if i < maxEvents || (!isRefusal && others <= maxEvents) {
+			kept = append(kept, e)
+		}
 	}
 	return kept
 }

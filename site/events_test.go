@@ -23,3 +23,16 @@ func TestForOwner_omitsFeaturesAndRewordsStoredEvents(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestNewest_refusalsHideNoOtherEvent(t *testing.T) {
+	var events []wire.NodeEvent
+	for _, kind := range []string{"sign-in", "leader", "refusal"} {
+		for range 2 * maxEvents {
+			events = append(events, wire.NodeEvent{Kind: kind})
+		}
+	}
+	got := newest(events)
+	if len(got) != 2*maxEvents || got[maxEvents-1].Kind != "sign-in" || got[maxEvents].Kind != "leader" {
+		t.Errorf("got %v", got)
+	}
+}

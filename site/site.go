@@ -152,7 +152,7 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	if events, err := allEvents(ctx, a); err == nil {
 		events = forOwner(events)
 		slices.Reverse(events)
-		for _, e := range events[:min(len(events), maxEvents)] {
+		for _, e := range newest(events) {
 			s.Events = append(s.Events, Event{e.At, e.Kind, names.Replace(e.Text)})
 			s.about = append(s.about, e.About)
 		}
