@@ -26,10 +26,11 @@ type recordPage struct {
 	From       offsets `json:"from"`
 	Before     offsets `json:"before"`
 	Older      bool    `json:"older"`      // Older is true if a log has offsets before the page.
-	Unfinished bool    `json:"unfinished"` // Unfinished is true if the search has run out of time.
 	Leaderless int32   `json:"leaderless"` // Leaderless counts the partitions that are left out.
 	Skipped    int64   `json:"skipped"`    // Skipped counts the records that cannot be read.
 	Error      string  `json:"error,omitempty"`
+	// Unfinished is true if time has run out, or if the search for a text has left a partition out.
+	Unfinished bool `json:"unfinished"`
 	// Deleted has the offsets that the reader would have got, had they not been deleted.
 	Deleted []skipped `json:"deleted,omitempty"`
 	// Waiting counts the partitions in which the page ends at an open transaction.
@@ -93,6 +94,7 @@ func (b *browser) find(ctx context.Context, want pageRequest) error {
 	for _, p := range want.partitions {
 		if p.Leader == record.NoNode {
 			b.page.Leaderless++
+			b.page.Unfinished = b.Contains != nil
 		} else if err := b.open(ctx, p.Partition, want); err != nil {
 			return err
 		}

@@ -1,12 +1,13 @@
 // Who was turned away, where the nodes listen, who is connected by MQTT, and which sessions are away.
 import {$, count, make, number, setChildren, setText, when, wrap} from "./text.js";
 import {Poll, link, withTimeout} from "./address.js";
+import {withCode} from "./advice.js";
 
 const pause = 3000, typingPause = 250, firstRefusals = 3;
 const field = $("find-client"), search = () => field.value.trim();
 let isShown = false, showsAllRefusals = false, refused, typing;
 
-const howToGrant = ", and no rule that denies reading. An admin gives rights with edgectl acl allow.";
+const howToGrant = ", and no rule that denies reading. An admin gives rights with `edgectl acl allow`.";
 
 // pollOf repeats the request of a part of the view. The node records each refusal, so the first one ends the requests.
 function pollOf(part, url, draw, rights) {
@@ -23,7 +24,8 @@ function pollOf(part, url, draw, rights) {
       if (signal.aborted) return 0;
       failure = "The node does not answer.";
     }
-    setText($(part + "-failure"), failure);
+    const words = isDenied ? withCode(failure) : [failure];
+    setChildren($(part + "-failure"), failure ? [wrap("span", ...words)] : []);
     $(part).hidden = failure !== "";
     return pause;
   });
@@ -45,15 +47,16 @@ function filtersOf(c) {
 function drawRefusals(answer) {
   refused = answer;
   const wanted = search().toLowerCase();
-  const found = answer.refusals.filter(r => [r.address, r.user, r.client].some(name => name.toLowerCase().includes(wanted)));
+  const matches = text => text.toLowerCase().includes(wanted);
+  const found = answer.refusals.filter(r => [r.address, r.user, r.client, r.reason].some(matches));
   const shown = showsAllRefusals ? found : found.slice(0, firstRefusals);
   setChildren($("refusal-list"), shown.map(r => entry(r.address,
     [r.client, userOf(r), r.protocol + " on " + r.node, count(r.count, "time"), "last " + when(r.last)],
-    make("div", r.reason, "bad"), make("div", r.advice))));
+    make("div", r.reason, "bad"), wrap("div", ...withCode(r.advice)))));
   $("all-refusals").hidden = shown.length === found.length;
   setText($("all-refusals"), "Show all " + number(found.length));
   const none = found.length ? "" : wanted ? "No refusal matches. " : "No client was turned away. ";
-  const missing = answer.missing.length ? "The refusals of " + answer.missing.join(", ") + " are missing." : "";
+  const missing = answer.missing.length ? "The refusals of " + answer.missing.sort().join(", ") + " are missing." : "";
   setText($("refusals-note"), none + missing);
 }
 
@@ -65,6 +68,7 @@ function fill(id, title, all, entries) {
 }
 
 function drawClients({nodes, clients, connected, sessions, away}) {
+  nodes.sort((a, b) => (a.name > b.name) - (a.name < b.name));
   setChildren($("listeners"), nodes.flatMap(n =>
     n.missing ? make("li", n.missing, "warn") : n.listeners.map(sentence => make("li", sentence))));
   fill("connected", "Connected", connected, clients.map(c => entry(c.unnamed ? "(no id)" : c.client,

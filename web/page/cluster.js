@@ -1,6 +1,7 @@
 // The cluster's nodes, lock, topics, groups and events.
-import {$, bytes, duration, lagOf, make, number, retention, row, setChildren, setItems, when, wrap} from "./text.js";
+import {$, bytes, count, duration, lagOf, make, number, retention, row, setChildren, setItems, when, wrap} from "./text.js";
 import {topicLink} from "./address.js";
+import {explained, withCode} from "./advice.js";
 
 const most = 20, mostNodes = 12;
 let last = null, before = null;
@@ -22,16 +23,18 @@ function show(c) {
   for (const part of ["nodes", "groups", "events"]) $(part).closest("section").hidden = !c[part].length;
   const wear = c.nodes.some(n => n.disk_wear_days >= 0), ill = n => !n.up || n.problems.length > 0;
   document.querySelector(".wear").hidden = !wear;
-  let nodes = [...c.nodes].sort((a, b) => ill(b) - ill(a));
+  let nodes = c.nodes;
   $("others").hidden = allNodes || nodes.length <= mostNodes;
   $("all").textContent = "Show all " + nodes.length + " nodes";
-  if (!$("others").hidden) nodes = nodes.slice(0, Math.max(mostNodes, nodes.filter(ill).length));
+  let room = mostNodes - nodes.filter(ill).length;
+  if (!$("others").hidden) nodes = nodes.filter(n => ill(n) || room-- > 0);
   fill($("nodes"), nodes, n => {
     const state = make("td"), lasts = make("td", days(n.disk_wear_days), "n");
     state.append(make("span", n.up ? "alive" : "away", n.up ? "state" : "state away"));
     if (n.witness) state.append(make("span", " witness", "soft"));
     lasts.hidden = !wear;
-    return [name(n.name, ...n.problems.map(p => make("small", p))), state, make("td", number(n.leads), "n wide"),
+    const problems = n.problems.map(p => wrap("small", ...explained(c.findings, p)));
+    return [name(n.name, ...problems), state, make("td", number(n.leads), "n wide"),
       make("td", disk(n), "n"), lasts, make("td", bytes(n.memory_bytes), "n wide")];
   });
   lock(c.lock);
@@ -41,16 +44,31 @@ function show(c) {
     g => [name(g.name, g.consumer_protocol ? make("span", " KIP-848", "soft") : ""),
       wrap("td", ...topicsOf.get(g.name)?.map(t => topicLink(t)) ?? []), make("td", g.state),
       make("td", number(g.members), "n wide"), make("td", lagOf(g), "n")]);
+  events(c);
+}
+
+const isRefusal = event => ["sign-in", "refusal", "limit", "missing"].includes(event.kind);
+
+// A client that is refused tries again and again, so all refusals share one row.
+function events(c) {
   const self = c.nodes.find(n => n.id === c.node)?.name;
-  setChildren($("events"), c.events.map(e =>
-    wrap("li", make("time", when(e.at)), make("bdi", self, "tag"), " ", make("span", e.text))));
+  const line = (tag, at, text) => wrap(tag, make("time", when(at)), make("bdi", self, "tag"), " ", make("span", text));
+  const item = e => line("li", e.at, e.text);
+  const refusals = c.events.filter(isRefusal), items = c.events.filter(e => !isRefusal(e)).map(item);
+  if (refusals.length) {
+    const summary = line("summary", refusals[0].at, "Refusals: " + count(refusals.length, "event"));
+    const fold = wrap("details", summary, wrap("ol", ...refusals.map(item)));
+    fold.open = $("events").querySelector("[open]") !== null;
+    items.splice(c.events.indexOf(refusals[0]), 0, wrap("li", fold));
+  }
+  setChildren($("events"), items);
 }
 
 // What the running nodes require of other machines. A warning stays while it holds, so that its command can be copied.
 function lock(report) {
   $("lock").closest("section").hidden = !report;
   if (!report) return;
-  const gaps = report.warnings.map(w => make("li", w.what + "; " + w.do)), shown = $("gaps").children;
+  const gaps = report.warnings.map(w => wrap("li", w.what + "; ", ...withCode(w.do))), shown = $("gaps").children;
   if (gaps.length !== shown.length || gaps.some((li, i) => !li.isEqualNode(shown[i]))) $("gaps").replaceChildren(...gaps);
   const all = report.nodes.every(n => n.state === "running") ? "all nodes" : "all that answer";
   fill($("lock"), report.rows.map(r => ({...r, name: r.protocol + " " + r.requires})),

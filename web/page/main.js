@@ -1,6 +1,7 @@
 // The sentence at the top, the choice of the view, and the timer that refreshes it.
-import {$, clock, count, make, setChildren, setText, unmarked} from "./text.js";
+import {$, clock, count, setChildren, setText, unmarked, wrap} from "./text.js";
 import {address} from "./address.js";
+import {explained, split, withCode} from "./advice.js";
 import {showCluster, showTopicNames} from "./cluster.js";
 import {refreshClients, showClients} from "./clients.js";
 import {leaders} from "./leaders.js";
@@ -12,17 +13,9 @@ import "./cards.js";
 
 const every = 2000;
 
-// split returns the first sentence of a problem, and the advice behind it.
-function split(problem) {
-  const end = problem.search(/[.;] /);
-  return end < 0 ? [problem] : [problem.slice(0, end) + ".", problem.slice(end + 2)];
-}
-
-// The node's advice is written for a terminal, which has no map.
-const forPage = text => text.replace("type: edgectl partition list", "look at the map in Cluster.");
-
 // say shows one sentence. The advice and the further problems are folded, so that a phone has room for the view.
-function say(state, [sentence, advice], more = []) {
+function say(state, [sentence, advice], cluster = {}) {
+  const more = cluster.more ?? [];
   setText($("sentence"), sentence);
   $("sentence").className = state;
   const key = address().key === undefined ? "" : unmarked(address().key) + " · ";
@@ -30,7 +23,9 @@ function say(state, [sentence, advice], more = []) {
   const offers = [advice && (state === "well" ? "More" : "What to do"), more.length && count(more.length, "more problem")];
   setText($("further"), offers.filter(Boolean).join(" · "));
   $("advice").hidden = !offers.some(Boolean);
-  setChildren($("more"), [advice, ...more].filter(Boolean).map(text => make("li", forPage(text))));
+  const lines = more.map(problem => explained(cluster.findings, problem));
+  if (advice) lines.unshift(explained(cluster.findings, cluster.sentence, advice));
+  setChildren($("more"), lines.map(line => wrap("li", ...line)));
 }
 
 // The nodes may be well while a smoke detector has fired.
@@ -59,7 +54,8 @@ async function ask() {
   if (r.ok && !seesCluster) {
     const names = c.filter(name => !name.startsWith("__"));
     say("", [""]);
-    setText($("hint"), names.length ? "" : "To see devices and charts, your user needs: edgectl acl allow USER read history:");
+    const hint = withCode("To see devices and charts, your user needs: `edgectl acl allow USER read history:`");
+    setChildren($("hint"), names.length ? [] : [wrap("span", ...hint)]);
     showTopicNames(names);
     offerTopics(names.map(name => ({name, end: 1})));
     return;
@@ -71,7 +67,7 @@ async function ask() {
   c.at = Date.now();
   const namesDevices = c.well && c.dead_devices; // A name may contain a full stop.
   const headline = namesDevices ? [c.sentence] : split(aboutNodes(c.sentence));
-  say(c.well && !c.dead_devices ? "well" : "unwell", headline, c.more ?? []);
+  say(c.well && !c.dead_devices ? "well" : "unwell", headline, c);
   setText($("cluster"), "edged · " + c.cluster);
   $("age").textContent = clock(c.at);
   showCluster(c);

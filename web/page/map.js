@@ -1,7 +1,7 @@
 // The map of the leaders: nodes across, partitions down. Many partitions fold by topic, the unwell ones first.
 import {$, button, count, make, number, row, setChildren, setItems, wrap} from "./text.js";
 import {topicLink} from "./address.js";
-import {colourOf, hasLeader, stateOf, states, symbol, trouble} from "./replicas.js";
+import {colourOf, hasLeader, isOwn, stateOf, states, symbol, trouble} from "./replicas.js";
 
 const mostUnfolded = 24, firstRows = 16, moreRows = 100;
 // No topic has these names.
@@ -16,7 +16,7 @@ const worst = partitions => Math.max(0, ...partitions.map(trouble));
 // showMap takes an answer of api/leaders.
 export function showMap(answer) {
   seen = answer;
-  const ofUsers = seen.partitions.filter(p => !p.internal), own = seen.partitions.filter(p => p.internal);
+  const ofUsers = seen.partitions.filter(p => !isOwn(p)), own = seen.partitions.filter(isOwn);
   const rows = ofUsers.length > mostUnfolded
     ? foldsByTopic([...ofUsers, ...own])
     : [...ofUsers.map(partitionRow), ...foldsByTopic(own)];
@@ -62,7 +62,7 @@ function partitionRow(p) {
 function foldsByTopic(partitions) {
   const topics = new Map();
   for (const p of partitions) {
-    const name = p.internal ? ownTopics : p.topic;
+    const name = isOwn(p) ? ownTopics : p.topic;
     if (!topics.has(name)) topics.set(name, []);
     topics.get(name).push(p);
   }

@@ -1,6 +1,7 @@
 // The rows of records. A row that is opened fetches its record, and shows the key, the headers and the value.
 import {$, bytes, make, plain, when, wrap} from "./text.js";
 import {get, link, path} from "./address.js";
+import {withCode} from "./advice.js";
 
 // The node sends no more than mostBytes of a value.
 const mostBytes = 1 << 20, lineLetters = 300, lineHeaders = 4, mostHeaders = 200, mostDepth = 16;
@@ -74,6 +75,7 @@ function whole(r, size) {
   for (const h of headers.slice(0, mostHeaders)) add("Header", header(h, mostBytes));
   if (headers.length > mostHeaders) add("Header", `and ${headers.length - mostHeaders} more`);
   add("Value", content(indented(r.value), Infinity));
-  add("Size", bytes(size), size > mostBytes ? `, cut here at ${bytes(mostBytes)}; edgectl consume prints all` : "");
+  const cut = size > mostBytes ? ", cut here at " + bytes(mostBytes) + "; `edgectl consume` prints all" : "";
+  add("Size", bytes(size), ...withCode(cut));
   return list;
 }

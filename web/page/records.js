@@ -48,9 +48,9 @@ export const records = new Poll(async signal => {
   return isRunning ? Math.min(10000, 500 + 5 * (Date.now() - began)) : Infinity;
 });
 
-// extended adds the older records that a search has found to its page.
+// extended adds the older records that a search has found to its page. A partition that is left out keeps its place.
 const extended = (old, got) => ({...got, before: {...got.before, ...old.before}, skipped: old.skipped + got.skipped,
-  deleted: [...got.deleted, ...old.deleted], records: [...got.records, ...old.records]});
+  from: {...old.from, ...got.from}, deleted: [...got.deleted, ...old.deleted], records: [...got.records, ...old.records]});
 
 // inOrder sorts by time, but keeps the order of each partition even if a producer's clock went back.
 function inOrder(list) {
@@ -87,7 +87,7 @@ function draw() {
 }
 
 function progress() {
-  if (!page.left) return "The search is complete.";
+  if (!page.left) return page.leaderless || page.skipped ? "Not all records were searched." : "The search is complete.";
   const searched = sum(page.before) - sum(page.from);
   return `Searched ${number(searched)} of ${count(searched + page.left, "offset")}${isRunning ? " …" : "."}`;
 }

@@ -20,6 +20,9 @@ export function symbol(state, text = state) {
   return e;
 }
 
+// isOwn is true for the partitions that edged fills itself, which include the hourly summaries of a topic.
+export const isOwn = partition => partition.internal || partition.topic.startsWith("__hourly.");
+
 export const hasLeader = partition => partition.leader > 0;
 export const lacksReplica = partition => partition.in_sync.length < partition.replicas.length;
 

@@ -1,6 +1,6 @@
 // The timeline of the leaders as one node has seen them: a lane for each partition, and the reason of each change.
 import {$, button, count, duration, make, number, setChildren, setItems, setText, unmarked, when, wrap} from "./text.js";
-import {colourOf, nameOf} from "./replicas.js";
+import {colourOf, isOwn, nameOf} from "./replicas.js";
 
 const firstLanes = 12, firstChanges = 6, moreRows = 50, mostNames = 3, pixelsPerLetter = 8;
 // Equal changes of several partitions within this time are one line of the list.
@@ -38,7 +38,7 @@ function offerTopics() {
 
 function wanted() {
   const topic = $("timeline-topic").value;
-  const partitions = seen.partitions.filter(p => topic ? p.topic === topic : !p.internal);
+  const partitions = seen.partitions.filter(p => topic ? p.topic === topic : !isOwn(p));
   return partitions.length ? partitions : seen.partitions;
 }
 

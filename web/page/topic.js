@@ -1,6 +1,7 @@
 // The view of one topic: what it keeps, its partitions, and the lag of its groups. records.js adds its records.
 import {$, bytes, count, lagOf, make, number, retention, row, setChildren, setItems, setText, wrap} from "./text.js";
 import {Poll, get, link, topicLink, withTimeout} from "./address.js";
+import {withCode} from "./advice.js";
 import {colourOf, hasLeader, nameOf, stateOf, symbol, trouble} from "./replicas.js";
 import {records, showRecords} from "./records.js";
 
@@ -67,7 +68,8 @@ function draw() {
   $("lags").parentElement.hidden = !topic.groups.length;
   setItems($("lags"), topic.groups.flatMap(groupRows));
   const none = topic.groups.length ? "" : "No consumer group to show.";
-  setText($("lags-note"), topic.groups_missing ? "Groups may be missing here; edgectl group list has all." : none);
+  const note = topic.groups_missing ? "Groups may be missing here; `edgectl group list` has all." : none;
+  setChildren($("lags-note"), note ? [wrap("span", ...withCode(note))] : []);
 }
 
 function drawFacts() {
@@ -113,4 +115,6 @@ function groupRows(g) {
   })];
 }
 
+// The first screen of a phone belongs to the records, whichever way the phone is held.
+$("about").open = !matchMedia("(max-width: 40rem), (max-height: 30rem)").matches;
 $("more-partitions").onclick = () => { mostRows += moreRows; draw() };
