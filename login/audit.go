@@ -49,7 +49,11 @@ func (d *Desk) Limited(who rights.Who, err error) {
 	}
 }
 
+// signInFailed records a failed sign-in. An unknown name is left out, because it may be a password.
 func (d *Desk) signInFailed(from, name string, err error) {
+	if !d.isUser(name) {
+		name = ""
+	}
 	d.record(audit.SignIn, rights.Who{Name: name, Host: from}, subject.None(), "failed to sign in: %v", err)
 }
 

@@ -32,3 +32,23 @@ func TestDesk_recordsChangesRefusalsAndLimits(t *testing.T) {
 		t.Errorf("got %q, want %q", *got, want)
 	}
 }
+
+func TestDesk_namesOnlyUsersInFailedSignIns(t *testing.T) {
+	p := policyOf(t, "ann")
+	d := New(func() *rights.Policy { return p })
+	d.IsFileUser = func(name string) bool { return name == "lamp" }
+	for name, want := range map[string]string{"ann": "ann", "lamp": "lamp", "secret": ""} {
+		var recorded string
+		d.Record = func(e audit.Entry) { recorded = e.Who.Name }
+		d.signInFailed(home, name, errTooMany)
+		logged := d.Describe(name, []byte("wrong")).Logged(name)
+		swapped := d.Describe(name, []byte("lamp ")).Shown(name)
+		if recorded != want || logged != want || swapped != want {
+			t.Errorf("%q is recorded as %q, logged as %q, and shown as %q", name, recorded, logged, swapped)
+		}
+	}
+	_, _, err := d.Scram(rights.SHA256, home).Step(t.Context(), []byte("n,,n=secret=,r=1"))
+	if err == nil || err.Error() != ErrWrong.Error() {
+		t.Errorf("a name that SCRAM cannot decode gives the error %v", err)
+	}
+}

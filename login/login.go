@@ -7,7 +7,7 @@
 //	remember.go  the cache of verified passwords
 //	recheck.go   whether the sign-in of an open connection still holds
 //	audit.go     changes, refusals and limits, for the audit trail
-//	refusals.go  the table of clients that were turned away
+//	refusals.go  the table of clients that were turned away, and what it may say of a sign-in
 //	history.go   the rule for history
 //	quota.go     byte rates of users and clients
 package login
@@ -61,6 +61,10 @@ type Desk struct {
 	// owner may replace it before the first use.
 	IsMQTTLog func(topic string) bool
 
+	// IsFileUser reports whether the file of mqtt-users has a name. New sets a function that knows no such name; the
+	// owner may replace it before the first use.
+	IsFileUser func(name string) bool
+
 	policy   func() *rights.Policy
 	limiter  failureLimiter
 	meters   meters
@@ -75,6 +79,7 @@ type Desk struct {
 func New(policy func() *rights.Policy) *Desk {
 	d := &Desk{policy: policy, verified: map[string]remembered{}}
 	d.IsMQTTLog = func(string) bool { return false }
+	d.IsFileUser = func(string) bool { return false }
 	d.limiter.init()
 	d.limiter.failed = d.signInFailed
 	_, _ = rand.Read(d.secret[:]) // it never fails

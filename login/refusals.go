@@ -1,6 +1,7 @@
 package login
 
 import (
+	"strings"
 	"sync"
 	"time"
 
@@ -25,4 +26,39 @@ func (d *Desk) Refusals() []refusals.Line {
 	d.refusals.mu.Lock()
 	defer d.refusals.mu.Unlock()
 	return d.refusals.table.Lines(time.Now())
+}
+
+// Describe returns what the refusals and the log need to know of a name and a password. It does not check the password.
+func (d *Desk) Describe(name string, password []byte) refusals.SignIn {
+	s := refusals.SignIn{Name: name, Account: d.accountOf(name), Secret: refusals.OtherText}
+	switch policy := d.policy(); {
+	case len(password) == 0:
+		s.Secret = refusals.NoPassword
+	case policy != nil && policy.Unknown:
+		s.Secret = refusals.Unseen
+	case d.isUser(string(password)), d.isUser(strings.TrimSpace(string(password))):
+		s.Secret = refusals.UserName
+	}
+	return s
+}
+
+// Describe is Desk.Describe for the name in the client's first message.
+func (c *Conversation) Describe() refusals.SignIn {
+	s := refusals.SignIn{Name: c.User(), Account: c.d.accountOf(c.User()), Secret: refusals.Unseen}
+	if s.Account == refusals.OfCluster && !c.real {
+		s.Account = refusals.WithoutSCRAM
+	}
+	return s
+}
+
+func (d *Desk) isUser(name string) bool { return d.accountOf(name) != refusals.Unknown }
+
+func (d *Desk) accountOf(name string) refusals.Account {
+	switch {
+	case d.policy().User(name) != nil:
+		return refusals.OfCluster
+	case d.IsFileUser(name):
+		return refusals.OfFile
+	}
+	return refusals.Unknown
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
-	"errors"
 	"slices"
 	"strings"
 
@@ -69,7 +68,7 @@ func (c *Conversation) Step(ctx context.Context, in []byte) (out []byte, who *ri
 		answer, err := c.conv.Step(string(in))
 		parts := strings.SplitN(string(in), ",", 3) // the library has found them
 		if err != nil || len(parts) < 3 {
-			return nil, nil, errors.Join(ErrWrong, err)
+			return nil, nil, ErrWrong // The library's error quotes the message, which may hold a password.
 		}
 		c.gs2Header, c.transcript = parts[0]+","+parts[1]+",", parts[2]+","+answer
 		return []byte(answer), nil, nil

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"edged/internal/access/refusals"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/internal/mqtt/mqttstate"
@@ -70,7 +69,8 @@ func (c *conn) begin() error {
 	c.mu.Unlock()
 	c.countRefusedConnect(p, err)
 	if login.News(err) {
-		c.srv.cfg.Logger.Info("an MQTT client is refused", "from", c.nc.RemoteAddr(), "client", c.s.ID, "err", err)
+		id := c.signInOf(p).Logged(c.s.ID)
+		c.srv.cfg.Logger.Info("an MQTT client is refused", "from", c.nc.RemoteAddr(), "client", id, "err", err)
 	}
 	if p == nil && mqttsession.CodeOf(err) != mqtt.BadVersion {
 		return mqttsession.ErrLeft
@@ -160,7 +160,8 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 		if !c.signedIn(c.identity.Who) {
 			return errRights
 		}
-		c.turnedAway(refusals.Right, fmt.Sprintf("the will is dropped: this user may not use %.80q", c.will.Topic))
+		cause := missingRight(c.srv.cfg.Desk.Policy(), c.who(), rights.Write, c.will.Topic)
+		c.turnedAway("the will is dropped: ", cause)
 		c.will, c.s.HasWill = nil, false // like a forbidden publish, it is dropped and recorded
 	}
 	if err := c.noteArrival(); err != nil {

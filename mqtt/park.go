@@ -159,7 +159,7 @@ func (c *conn) readHeld() (p *mqtt.Packet, held int64, err error) {
 		body, held, err = c.share.Read(c.ctx, length, arrived, int64(length), c.fillPacket)
 	}
 	if err == nil {
-		p, err = mqtt.ParseFromClient(first, body, c.s.Version)
+		p, err = parseFromClient(first, body, c.s.Version)
 		if k := mqtt.Kind(first >> 4); k == mqtt.CONNACK || k == mqtt.SUBACK || k == mqtt.UNSUBACK {
 			err = mqttsession.Unexpected(k)
 		}

@@ -3,14 +3,17 @@ package mqtt
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
 	"regexp"
 
 	"edged/internal/access/refusals"
+	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/record"
+	"edged/rights"
 	"edged/transport"
 	"edged/transport/mqtt"
 )
@@ -22,8 +25,12 @@ import (
 // the inner error.
 type explainedError struct {
 	error
-	kind   refusals.Kind
-	reason string
+	cause refusals.Cause
+}
+
+// explain returns an explainedError with the usual advice for its kind.
+func explain(err error, kind refusals.Kind, reason string) error {
+	return &explainedError{error: err, cause: refusals.Cause{Kind: kind, Reason: reason}}
 }
 
 func (e *explainedError) Unwrap() error { return e.error }
@@ -31,23 +38,77 @@ func (e *explainedError) Unwrap() error { return e.error }
 // takenOverBy returns mqttsession.ErrTakenOver for a connection whose id goes to a connection from host.
 func takenOverBy(host string) error {
 	reason := "a connection from " + cmp.Or(host, "an unknown address") + " has taken over the client id"
-	return &explainedError{mqttsession.ErrTakenOver, refusals.TakenOver, reason}
+	return explain(mqttsession.ErrTakenOver, refusals.TakenOver, reason)
 }
 
 // quotedText matches what the verb %q writes.
 var quotedText = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
+// blanked returns the text of an error without its quotations. After a wrong length, the text that the parser quotes is
+// a part of the password or the payload.
+func blanked(err error) string { return quotedText.ReplaceAllLiteralString(err.Error(), `"…"`) }
+
+// parseFromClient is mqtt.ParseFromClient, and keeps the texts of a malformed CONNECT out of the refusals. A text that
+// is not UTF-8 may be a password, so the log and the events do not get that text either.
+func parseFromClient(first byte, body []byte, version byte) (*mqtt.Packet, error) {
+	p, err := mqtt.ParseFromClient(first, body, version)
+	if err == nil || mqtt.Kind(first>>4) != mqtt.CONNECT {
+		return p, err
+	}
+	if mqttsession.CodeOf(err) == mqtt.Malformed {
+		return nil, &mqtt.Error{Code: mqtt.Malformed, Text: blanked(err)}
+	}
+	return nil, &explainedError{error: err, cause: causeOf(err, false)}
+}
+
+// aboutTopic matches the parser's errors about a topic or a filter. The standard gives most of these errors the reason
+// code of any broken packet.
+var aboutTopic = regexp.MustCompile(`^the (topic ("|is |has )|filter "|Response Topic ")`)
+
+const topicAdvice = "Correct the topic or the filter in the client. Only a subscription may have + or #. " +
+	"Each stands for a whole level, and # comes last, as in home/+/door or home/#."
+
+// causeOf returns the cause of a refusal. A wrong topic is quoted only if the client's CONNECT was accepted.
+func causeOf(err error, isAccepted bool) refusals.Cause {
+	if explained, ok := errors.AsType[*explainedError](err); ok {
+		return explained.cause
+	}
+	kind, reason := classify(err)
+	code := mqttsession.CodeOf(err)
+	isWrongTopic := code == mqtt.BadTopic || code == mqtt.BadFilter || aboutTopic.MatchString(reason)
+	if kind != refusals.Malformed || !isWrongTopic {
+		return refusals.Cause{Kind: kind, Reason: reason}
+	}
+	if isAccepted {
+		reason = err.Error()
+	}
+	return refusals.Cause{Kind: kind, Reason: reason, Advice: topicAdvice}
+}
+
+// missingRight returns the cause for a client that may not read or write a topic or filter.
+func missingRight(policy *rights.Policy, who rights.Who, op rights.Operation, name string) refusals.Cause {
+	cause := refusals.Cause{Kind: refusals.Right, Reason: fmt.Sprintf("this user may not %v %.80q", op, name)}
+	on, _ := resourceOf(name)
+	if on.Kind != rights.Message || mqttmsg.HasWildcard(name) || !policy.Knows(who) {
+		return cause
+	}
+	// Only a deny rule forbids a key.
+	isDenied := policy != nil && !policy.May(who, op, rights.Resource{Kind: rights.RecordKey, Name: on.Name})
+	if isDenied {
+		cause.Reason += ", because of a deny rule"
+	} else if who.By == rights.Password || who.By == rights.Certificate {
+		cause.Advice = refusals.AdviseRule(who.Name, op.String(), name)
+	}
+	return cause
+}
+
 // classify returns the kind and the reason of a refusal. The kind is empty for an error that is no refusal, such as
 // that of a client that has left or of a node that stops.
 func classify(err error) (kind refusals.Kind, reason string) {
-	if explained, ok := errors.AsType[*explainedError](err); ok {
-		return explained.kind, explained.reason
-	}
 	switch mqttsession.CodeOf(err) {
 	case mqtt.Malformed, mqtt.ProtocolError, mqtt.BadAlias, mqtt.BadVersion, mqtt.BadClientID, mqtt.BadTopic,
 		mqtt.BadFilter, mqtt.BadPayload:
-		// After a wrong length, the text that the parser quotes is a part of the password or the payload.
-		return refusals.Malformed, quotedText.ReplaceAllLiteralString(err.Error(), `"…"`)
+		return refusals.Malformed, blanked(err)
 	case mqtt.Quota, mqtt.TooLarge, mqtt.ReceiveMaximum:
 		return refusals.Limit, err.Error()
 	case mqtt.KeepAliveTimeout:
@@ -74,16 +135,18 @@ func classify(err error) (kind refusals.Kind, reason string) {
 
 // asFailedSignIn marks a refusal of signIn, whose reason code is also that of a missing right.
 func asFailedSignIn(err error) error {
-	if mqttsession.CodeOf(err) != mqtt.NotAuthorized {
+	_, isExplained := errors.AsType[*explainedError](err)
+	if isExplained || mqttsession.CodeOf(err) != mqtt.NotAuthorized {
 		return err
 	}
-	return &explainedError{err, refusals.Password, err.Error()}
+	return explain(err, refusals.Password, err.Error())
 }
 
-// turnedAway counts a refusal of a client that has sent its CONNECT.
-func (c *conn) turnedAway(kind refusals.Kind, reason string) {
+// turnedAway counts a refusal of a client that has signed in. The reason begins with prefix.
+func (c *conn) turnedAway(prefix string, cause refusals.Cause) {
 	_, alias := c.identity.scope.Split()
-	r := refusals.Refusal{Kind: kind, Address: c.identity.Host, User: cmp.Or(c.identity.Name, alias), Reason: reason}
+	r := cause.Of(c.identity.Host, cmp.Or(c.identity.Name, alias), "")
+	r.Reason = prefix + r.Reason
 	// An id that the node has made differs for each connection, and tells the owner nothing.
 	if c.s.ID != assignedID(c.s.Owner) {
 		r.Client = c.s.ID
@@ -91,25 +154,33 @@ func (c *conn) turnedAway(kind refusals.Kind, reason string) {
 	c.srv.turnedAway(r)
 }
 
-// countRefusal is turnedAway for an error, if the error is a refusal. The reason begins with prefix.
+// countRefusal is turnedAway for an error, if the error is a refusal.
 func (c *conn) countRefusal(prefix string, err error) {
-	if kind, reason := classify(err); kind != "" {
-		c.turnedAway(kind, prefix+reason)
+	if cause := causeOf(err, true); cause.Kind != "" {
+		c.turnedAway(prefix, cause)
 	}
 }
 
 // countRefusedConnect counts a connection that is not accepted, under the names in its first packet, which may be nil.
 func (c *conn) countRefusedConnect(first *mqtt.Packet, err error) {
-	kind, reason := classify(err)
-	if kind == "" {
+	cause := causeOf(err, false)
+	if cause.Kind == "" {
 		return
 	}
-	r := refusals.Refusal{Kind: kind, Address: c.identity.Host, User: c.identity.Name, Reason: reason}
+	given := c.signInOf(first)
+	r := cause.Of(c.identity.Host, cmp.Or(given.Shown(given.Name), c.identity.Name), "")
 	if first != nil && first.Connect != nil {
-		r.User = cmp.Or(first.Connect.User, r.User)
-		r.Client = first.Connect.ClientID
+		r.Client = given.Shown(first.Connect.ClientID)
 	}
 	c.srv.turnedAway(r)
+}
+
+// signInOf describes the name and the password in a first packet, which may be nil.
+func (c *conn) signInOf(first *mqtt.Packet) refusals.SignIn {
+	if first == nil || first.Connect == nil {
+		return refusals.SignIn{}
+	}
+	return c.srv.cfg.Desk.Describe(first.Connect.User, first.Connect.Password)
 }
 
 func (s *Server) turnedAway(r refusals.Refusal) {
@@ -125,7 +196,7 @@ func (c *conn) readFirst() (p *mqtt.Packet, held int64, err error) {
 	}
 	p, held, err = c.readHeld()
 	if isEndOfInput(err) || errors.Is(err, os.ErrDeadlineExceeded) {
-		err = &explainedError{err, refusals.Malformed, "the first packet is incomplete, or is not MQTT"}
+		err = explain(err, refusals.Malformed, "the first packet is incomplete, or is not MQTT")
 	}
 	return p, held, err
 }
@@ -140,7 +211,7 @@ func explainFrameError(err error) error {
 	if err == nil || isOfNetwork || isEndOfInput(err) || errors.Is(err, io.ErrClosedPipe) {
 		return err
 	}
-	return &explainedError{err, refusals.Malformed, "a WebSocket frame is not valid"}
+	return explain(err, refusals.Malformed, "a WebSocket frame is not valid")
 }
 
 // refusedUpgrade counts an HTTP request that has opened no WebSocket.

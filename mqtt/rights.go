@@ -89,10 +89,13 @@ func (s *Server) may(who rights.Who, op rights.Operation, name string) error {
 	}
 	on, keys := resourceOf(name)
 	if !s.cfg.Desk.May(who, op, on) {
-		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("this user may not use %.80q", name)}
+		answer := &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("this user may not use %.80q", name)}
+		return &explainedError{error: answer, cause: missingRight(s.cfg.Desk.Policy(), who, op, name)}
 	}
 	if keys != "" && permit.Key(s.cfg.Desk, who, op, on.Name, []byte(keys)) != nil {
-		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("an MQTT deny rule of this user matches %.80q", keys)}
+		text := fmt.Sprintf("an MQTT deny rule of this user matches %.80q", keys)
+		reason := fmt.Sprintf("this user may not %v %.80q, because of a deny rule", op, name)
+		return explain(&mqtt.Error{Code: mqtt.NotAuthorized, Text: text}, refusals.Right, reason)
 	}
 	return nil
 }
@@ -191,7 +194,7 @@ func (c *conn) noteUnreadable(filter string) {
 	desk := c.srv.cfg.Desk
 	if on, _ := resourceOf(filter); on.Kind == rights.Message && !c.allows(rights.Read, filter) && !desk.Policy().MayReadSome(c.who(), filter) {
 		desk.Refused(c.identity.Who, "may not read %.80q, so MQTT client %.80q gets nothing from that subscription", filter, c.s.ID)
-		c.turnedAway(refusals.Right, fmt.Sprintf("a subscription brings nothing: this user may not read %.80q", filter))
+		c.turnedAway("a subscription brings nothing: ", missingRight(desk.Policy(), c.who(), rights.Read, filter))
 	}
 }
 
@@ -297,7 +300,7 @@ func (c *conn) keeps(filter string) bool {
 		return true
 	}
 	c.srv.cfg.Desk.Refused(c.identity.Who, "may no longer read %.80q, so MQTT client %.80q loses that subscription", filter, c.s.ID)
-	c.turnedAway(refusals.Right, fmt.Sprintf("a subscription has ended: this user may no longer read %.80q", filter))
+	c.turnedAway("a subscription has ended: ", missingRight(c.srv.cfg.Desk.Policy(), c.who(), rights.Read, filter))
 	return false
 }
 
@@ -322,7 +325,7 @@ func (c *conn) followPort() {
 		defer c.unlock()
 		c.s.OnWillRevoked()
 		refusal := &mqtt.Error{Code: mqtt.NotAuthorized, Text: why.Error()}
-		c.s.OnClose(&explainedError{refusal, refusals.TLS, refusal.Text})
+		c.s.OnClose(explain(refusal, refusals.TLS, refusal.Text))
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 
+	"edged/internal/access/refusals"
 	"edged/internal/base/origin"
 	"edged/internal/listener"
 	"edged/internal/mqtt/mqttstate"
@@ -195,7 +196,11 @@ func (c *conn) checkPassword(ctx context.Context, in *mqtt.Connect) error {
 	desk, file := c.srv.cfg.Desk, c.srv.cfg.Users()
 	who, err := desk.Password(ctx, c.identity.Host, in.User, in.Password, func() bool { return file != nil && file.Check(in.User, in.Password) })
 	if errors.Is(err, record.ErrNotSignedIn) {
-		return fmt.Errorf("%w%w", &mqtt.Error{Code: mqtt.NotAuthorized}, err) // as mosquitto answers
+		answer := fmt.Errorf("%w%w", &mqtt.Error{Code: mqtt.NotAuthorized}, err) // as mosquitto answers
+		if wasChecked := login.News(err); !wasChecked {
+			return answer
+		}
+		return &explainedError{error: answer, cause: desk.Describe(in.User, in.Password).Cause(refusals.MQTT, err)}
 	} else if err != nil {
 		return err
 	}

@@ -144,8 +144,9 @@ func TestAudit_recordsRefusalsOnEveryProtocol(t *testing.T) {
 		const bob = `refusal: user "bob" at 127.0.0.1 `
 		wantEvents(t, n, bob+`has no right to write topic "t"`, bob+"has no right to alter the cluster",
 			bob+`has no right to create topic "k"`, bob+`(client id "c") has no right to write MQTT topic "door/open"`)
-		for _, protocol := range []string{"http", "mqtt", "native", "kafka"} {
-			wantEvents(t, n, `sign-in: user "by-`+protocol+`" at 127.0.0.1 failed to sign in`)
+		wantEvents(t, n, "sign-in: a client at 127.0.0.1 failed to sign in")
+		if got := n.audit.Counts(audit.SignIn).All; got < 4 {
+			t.Errorf("four protocols count as %d failed sign-ins", got)
 		}
 		full := &fair.Error{What: "wills", Largest: fair.Holder{User: "eve"}}
 		n.ports.auth.Limited(rights.Who{Host: "192.0.2.1"}, full)

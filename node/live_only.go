@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -85,6 +86,7 @@ func readStoredMetadata(b *base) (err error) {
 func (l *LiveMQTT) openFront(outage error) (err error) {
 	b := l.base
 	deps := mqttDeps{hostNames: pairer.HostNames, isLeaving: func(string) bool { return false }}
+	deps.authorities = func() []*x509.Certificate { return nil }
 	deps.trust, err = trust.New(trust.Config{
 		View: b.view, Identity: b.ident, Clock: b.board.Clock, Settings: b.live.Load, Dir: b.stateDir(),
 		Data: b.dataDir(), Logger: b.log, Stop: b.ctx.Done(),
@@ -94,6 +96,7 @@ func (l *LiveMQTT) openFront(outage error) (err error) {
 	}
 	deps.auth = login.New(deps.trust.Policy)
 	deps.auth.IsMQTTLog = l.front.isLog
+	deps.auth.IsFileUser = l.front.hasLogin
 	deps.auth.Record = b.audit.Record
 	l.router, err = anywhere.New(anywhere.Config{
 		Self: "localhost:7400", Logger: b.log, Progress: b.progress, Reads: 1,

@@ -14,7 +14,7 @@ import (
 func (n *Node) openMQTT() error {
 	cfg, err := n.mqtt.openListeners(mqttDeps{
 		trust: n.ports.trust, auth: n.ports.auth, router: n.ports.router,
-		hostNames: n.hostNames, isLeaving: n.reach.isLeaving,
+		hostNames: n.hostNames, authorities: n.deviceAuthorities, isLeaving: n.reach.isLeaving,
 	})
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -40,6 +41,8 @@ type mqttDeps struct {
 	router *anywhere.Cluster
 	// hostNames is mqtt.Config.Hosts.
 	hostNames func() []string
+	// authorities returns the certificates of edged-ca.crt, or nil.
+	authorities func() []*x509.Certificate
 	// isLeaving reports whether a local address is a shared address that is about to leave the machine.
 	isLeaving func(local string) bool
 }
@@ -109,6 +112,12 @@ func (f *mqttFront) isLog(topic string) bool {
 
 // flush waits until a topic has the QoS 0 messages that were delivered so far; see mqtt.Server.Flush.
 func (f *mqttFront) flush(ctx context.Context, topic string) { f.srv.Flush(ctx, topic) }
+
+// hasLogin reports whether mqtt-users has a name. It is login.Desk.IsFileUser.
+func (f *mqttFront) hasLogin(name string) bool {
+	users := f.users.Load()
+	return users != nil && users.Mark(name) != 0
+}
 
 // useLogins replaces the users of mqtt-users.
 func (f *mqttFront) useLogins(users wiremqtt.Users) { f.users.Store(&users) }

@@ -114,7 +114,7 @@ func (f *mqttFront) secure(l mqttListener) handshake {
 		}
 		who := rights.Who{Host: login.HostOf(nc.RemoteAddr())}
 		f.deps.auth.Refused(who, "could not connect to MQTT port %d: %.400s", portOf(l.ln.Addr()), cause)
-		countFailedTLS(f.deps.auth, refusals.MQTT, nc, err)
+		countFailedTLS(f.deps.auth, refusals.MQTT, nc, err, adviseTLS(l.Keys(), f.deps.authorities()))
 		return nil, err
 	}
 }

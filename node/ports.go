@@ -103,6 +103,7 @@ func (n *Node) openPorts() (err error) {
 	n.openUsers()
 	n.ports.auth = login.New(n.clientPolicy)
 	n.ports.auth.IsMQTTLog = n.mqtt.isLog
+	n.ports.auth.IsFileUser = n.mqtt.hasLogin
 	n.ports.auth.Renew = n.users.RenewKeys
 	n.ports.auth.Ended = n.ports.rechecker.noteEnded
 	n.ports.auth.Record = n.audit.Record

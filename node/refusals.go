@@ -1,7 +1,9 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -53,17 +55,34 @@ func (n *Node) secureKafka(ctx context.Context, first [4]byte, nc net.Conn) (net
 	switch {
 	case errors.Is(err, net.ErrClosed): // This node has closed the connection, to stop or to make room.
 	case err != nil:
-		countFailedTLS(n.ports.auth, refusals.Kafka, nc, err)
+		countFailedTLS(n.ports.auth, refusals.Kafka, nc, err, adviseTLS(n.ports.trust.Keys(), n.deviceAuthorities()))
 	case secure.IsTLS(first) && n.ports.trust.Keys() == nil: // The Kafka server will refuse these bytes.
-		countFailedTLS(n.ports.auth, refusals.Kafka, nc, errors.New("the client speaks TLS, and this node does not"))
+		cause := errors.New("the client speaks TLS, and this node does not")
+		countFailedTLS(n.ports.auth, refusals.Kafka, nc, cause, "")
 	}
 	return secured, err
 }
 
+// deviceAuthorities returns the certificates of edged-ca.crt, or nil.
+func (n *Node) deviceAuthorities() []*x509.Certificate { return n.pairer.DeviceAuthorities() }
+
+// adviseTLS returns the advice for failed TLS at a port for clients. It is empty if the port has no certificate.
+func adviseTLS(keys *secure.Keys, authorities []*x509.Certificate) string {
+	if keys == nil {
+		return ""
+	}
+	shown := cmp.Or(keys.Served(), keys.Own())
+	if shown == nil {
+		return ""
+	}
+	return refusals.AdviseTLS(shown, authorities)
+}
+
 // countFailedTLS counts a connection whose TLS has failed or is missing, under the name in its certificate.
-func countFailedTLS(desk *login.Desk, protocol refusals.Protocol, nc net.Conn, err error) {
+func countFailedTLS(desk *login.Desk, protocol refusals.Protocol, nc net.Conn, err error, advice string) {
 	r := refusals.Refusal{
 		Protocol: protocol, Kind: refusals.TLS, Address: login.HostOf(nc.RemoteAddr()), Reason: err.Error(),
+		Advice: advice,
 	}
 	if hasLeftHandshake(err) {
 		r.Reason = "the client left during the TLS handshake, and may not trust the node's certificate"

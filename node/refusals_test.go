@@ -47,6 +47,15 @@ func wantRefusals(t *testing.T, n *testNode, want ...string) {
 	}
 }
 
+// wantAdvice checks the beginning of the advice in a node's newest line.
+func wantAdvice(t *testing.T, n *testNode, want string) {
+	t.Helper()
+	synctest.Wait()
+	if line := n.ports.auth.Refusals()[0]; !strings.HasPrefix(line.Advice, want) {
+		t.Errorf("the advice is not %q: %+v", want, line)
+	}
+}
+
 // sendUntilClosed sends bytes, and waits until the node has closed the connection.
 func sendUntilClosed(t *testing.T, nc net.Conn, bytes string) {
 	t.Helper()
@@ -79,8 +88,8 @@ func TestRefusals_countWrongPasswordsAndMissingRights(t *testing.T) {
 		noErrors(t, addUser(t, n, "joe", "hunter2"))
 		connectDevice(t, n, "lamp", "joe", "hunter2").subscribe()
 		wantRefusals(t, n,
-			"MQTT password bob/c 2: the user is not known, or the password is wrong",
-			`MQTT right bob/c 1: a message is refused: this user may not use "door/open"`,
+			"MQTT password bob/c 2: the password is wrong",
+			`MQTT right bob/c 1: a message is refused: this user may not write "door/open"`,
 			"MQTT password /nameless 1: a user name and a password are needed",
 			"MQTT right joe/lamp 1: a subscription brings nothing")
 	})
@@ -106,10 +115,10 @@ func TestRefusals_countBrokenAndSilentClientsOnEachTransport(t *testing.T) {
 			pause(t, time.Second)
 			_ = leaves.Close()
 			sendUntilClosed(t, dial(), connectWithKeepAlive(name))
-			sendUntilClosed(t, dial(), connectWithKeepAlive(name)+"\x30\x0b\x00\x09t#hunter2")
+			sendUntilClosed(t, dial(), connectWithKeepAlive(name)+"\x30\x0b\x00\x09home/up/#")
 			sendUntilClosed(t, dial(), connectWithKeepAlive(name)+"\x30\xff\xff\xff\x7f")
 			want = append(want, "MQTT keep_alive /"+name+" 1: nothing came", "MQTT limit /"+name+" 1: ",
-				"MQTT malformed /"+name+` 1: the topic "…" has a wildcard`)
+				"MQTT malformed /"+name+` 1: the topic "home/up/#" has a wildcard`)
 		}
 		wantRefusals(t, n, want...)
 	})
@@ -144,6 +153,7 @@ func TestRefusals_countTLSThatFailsOrIsMissing(t *testing.T) {
 		n := startListeners(t, func(*Config) {}, "tls=required cert="+own.Cert+" key="+own.Key)
 		sendUntilClosed(t, mustDial(t, n.mqttAddr()), connectWithKeepAlive("plain"))
 		wantRefusals(t, n, "MQTT tls / 1: ")
+		wantAdvice(t, n, "This port's certificate names ")
 		for _, addr := range []string{n.mqttAddr(), n.Addrs().Kafka} {
 			if tls.Client(mustDial(t, addr), &tls.Config{ServerName: "other.example"}).Handshake() == nil {
 				t.Fatal("the handshake has succeeded")
@@ -174,7 +184,7 @@ func TestRefusals_countKafkaClientsThatFailToSignIn(t *testing.T) {
 		if kafkaAs(t, n, "bob", "hunter3").Ping(within(t)) == nil || byPlain.Ping(within(t)) == nil {
 			t.Fatal("a client has signed in")
 		}
-		wantRefusals(t, n, "Kafka password / 2: the user is not known", "Kafka password bob/ ", "Kafka tls / ")
+		wantRefusals(t, n, "Kafka password / 2: the user name is missing", "Kafka password bob/ ", "Kafka tls / ")
 	})
 }
 
@@ -219,5 +229,54 @@ func TestRefusals_needTheRightsForTheFullTextsOfEvents(t *testing.T) {
 		want(http.StatusForbidden, record.ErrForbidden)
 		allow("read", "topic", "*")
 		want(http.StatusOK, nil)
+	})
+}
+
+func TestRefusals_hideASwappedPassword(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := auditedNode(t)
+		dialDevice(t, n, "id-hunter2", false, "hunter2", "bob")
+		publishAs(t, n, "bob ", "hunter2")
+		publishAs(t, n, "bob", "")
+		ask(t, n, "GET", "/topics", "", "Authorization", "Bearer hunter2:bob")
+		_, err := nativeAs(t, n, "hunter2", "bob").Status(within(t))
+		if err == nil || kafkaAs(t, n, "hunter2", "bob").Ping(within(t)) == nil {
+			t.Fatal("a client has signed in")
+		}
+		wantRefusals(t, n, "Kafka password / ", "MQTT password / 1: the user name and the password may be swapped",
+			`MQTT password bob /c 1: the user "bob " is not known`, "MQTT password bob/c 1: the password is missing")
+		n.audit.Summarize(true)
+		wantEvents(t, n, `user "bob" at 127.0.0.1 failed to sign in`, "the last by a client at")
+	})
+}
+
+func TestRefusals_offerARuleUnlessADenyRuleStopsTheUser(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := auditedNode(t)
+		publishAs(t, n, "bob", "hunter2")
+		wantAdvice(t, n, "If this client should have it: `edgectl acl allow bob write mqtt:door/open`")
+		rule := wire.Rule{User: "bob", Access: wire.Deny, Operation: "write", Kind: "mqtt", Name: "door/#"}
+		noErrors(t, nativeAs(t, n, "ann", "hunter2").ChangeRules(within(t), nil, []wire.Rule{rule}))
+		publishAs(t, n, "bob", "hunter2")
+		wantAdvice(t, n, "Correct the client, or add a rule")
+	})
+}
+
+func TestRefusals_quoteAWrongFilterButNoSecondConnect(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startListeners(t, func(*Config) {}, "tls=off")
+		send := func(id, packet string) {
+			sendUntilClosed(t, mustDial(t, n.mqttAddr()), connectWithKeepAlive(id)+packet)
+		}
+		send("a", "\x10\x14\x00\x04MQTT\x04\x02\x00\x00\x00\x08hunter2\xff")
+		send("b", "\x30\x05\x00\x03T\xfcr")
+		send("c", "\x82\x0a\x00\x01\x00\x05home#\x00")
+		wantRefusals(t, n, `MQTT malformed /a 1: "…"`, `MQTT malformed /b 1: the topic "T\xfcr"`,
+			`MQTT malformed /c 1: the filter "home#"`)
+		wantAdvice(t, n, "Correct the topic or the filter")
+		wantEvents(t, n)
 	})
 }

@@ -86,13 +86,24 @@ func (tr *Trust) UseListenerKeys(all []*listener.Keys) {
 	}
 }
 
+// Keys returns the keys of the listener's TLS, or nil if the listener speaks no TLS.
+func (l *Listener) Keys() *secure.Keys {
+	if l.TLS == listener.TLSOff {
+		return nil
+	}
+	return l.ownOrNodeKeys()
+}
+
+func (l *Listener) ownOrNodeKeys() *secure.Keys {
+	if own := l.keys.Load(); own != nil {
+		return own.Keys
+	}
+	return l.tr.Keys()
+}
+
 // Secure is Trust.SecureClient for this listener.
 func (l *Listener) Secure(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error) {
-	keys := l.tr.Keys()
-	own := l.keys.Load()
-	if own != nil {
-		keys = own.Keys
-	}
+	keys := l.ownOrNodeKeys()
 	if secure.IsTLS(first) && (l.TLS == listener.TLSOff || keys == nil) {
 		return nil, errors.New("the client speaks TLS, and this MQTT listener does not")
 	}

@@ -50,8 +50,8 @@ var mechanisms = map[string]rights.Mechanism{"SCRAM-SHA-256": rights.SHA256, "SC
 type saslState struct {
 	mechanism string
 	scram     *login.Conversation
-	// plainUser is the name in a message of the mechanism PLAIN.
-	plainUser string
+	// plain describes a message of the mechanism PLAIN.
+	plain refusals.SignIn
 }
 
 var errNoSASL = fmt.Errorf("%w: this listener asks for no authentication; use security.protocol=PLAINTEXT", kerr.IllegalSaslState)
@@ -193,7 +193,7 @@ func (q *call) authenticate(ctx context.Context, in []byte) (answer []byte, who 
 	if len(parts) != 3 || len(parts[0]) > 0 && !bytes.Equal(parts[0], parts[1]) {
 		return nil, nil, login.ErrWrong
 	}
-	c.signing.plainUser = string(parts[1])
+	c.signing.plain = c.s.cfg.Desk.Describe(string(parts[1]), parts[2])
 	signed, err := c.s.cfg.Desk.Password(ctx, q.host(), string(parts[1]), parts[2], nil)
 	return nil, &signed, err
 }

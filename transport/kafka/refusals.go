@@ -9,32 +9,36 @@ import (
 	"edged/record"
 )
 
-// turnedAway counts a client that has failed to sign in, under the user name that the client has given.
+// turnedAway is countCause for a cause with the usual advice.
 func (q *call) turnedAway(kind refusals.Kind, reason string) {
+	q.countCause(refusals.Cause{Kind: kind, Reason: reason})
+}
+
+// countCause counts a client that has failed to sign in, under the name that it has given if that name may be shown.
+func (q *call) countCause(cause refusals.Cause) {
 	c := q.conn
-	user := cmp.Or(c.signing.user(), c.Who.Name)
-	c.s.cfg.Desk.TurnedAway(refusals.Refusal{
-		Protocol: refusals.Kafka, Kind: kind, Address: q.host(), User: user, Reason: reason,
-	})
+	given := c.signing.given()
+	r := cause.Of(q.host(), cmp.Or(given.Shown(given.Name), c.Who.Name), "")
+	r.Protocol = refusals.Kafka
+	c.s.cfg.Desk.TurnedAway(r)
 }
 
-// user returns the name that the client has given so far, or "".
-func (s saslState) user() string {
+// given describes what the client has sent so far.
+func (s saslState) given() refusals.SignIn {
 	if s.scram != nil {
-		return s.scram.User()
+		return s.scram.Describe()
 	}
-	return s.plainUser
+	return s.plain
 }
 
-// countFailedStep counts the error of a SASL message. The error's own text is not used, because the SCRAM library
-// quotes a message that it cannot parse, and that message may hold a password.
+// countFailedStep counts the error of a SASL message.
 func (q *call) countFailedStep(err error) {
 	switch {
 	case errors.Is(err, record.ErrNotReady), errors.Is(err, record.ErrBusy): // The client is not at fault.
 	case !login.News(err):
 		q.turnedAway(refusals.Password, "too many wrong passwords came from this address")
 	case errors.Is(err, login.ErrWrong):
-		q.turnedAway(refusals.Password, login.ErrWrong.Message)
+		q.countCause(q.conn.signing.given().Cause(refusals.Kafka, err))
 	default:
 		q.turnedAway(refusals.Password, "a SASL message is out of place, or names a second user")
 	}

@@ -230,7 +230,7 @@ func (r *reader) publish(p *Packet, flags byte) {
 	if p.QoS == 3 {
 		r.fail(Malformed, "the flags of PUBLISH are %d", flags)
 	}
-	p.Topic = r.text()
+	p.Topic = r.namedText("the topic ")
 	if p.QoS > 0 {
 		p.ID = r.id()
 	}
@@ -264,7 +264,7 @@ func (r *reader) filters(p *Packet, version byte) {
 		p.Properties = r.properties(p.Kind)
 	}
 	for len(r.b) > 0 && r.err == nil {
-		f := Filter{Filter: r.text()}
+		f := Filter{Filter: r.namedText("the filter ")}
 		if f.Filter == "" || !filter.Valid(f.Filter) || strings.Count(f.Filter, "/") > maxSlashes {
 			r.fail(Malformed, "%v", CheckFilter(f.Filter))
 		}
@@ -425,10 +425,13 @@ func (r *reader) id() uint16 {
 
 func (r *reader) data() []byte { return r.take(int(r.uint16())) }
 
-func (r *reader) text() string {
+func (r *reader) text() string { return r.namedText("") }
+
+// namedText reads a string. The error for an invalid string begins with prefix.
+func (r *reader) namedText(prefix string) string {
 	s := string(r.data())
 	if !ValidText(s) {
-		r.fail(Malformed, "%.80q is not valid UTF-8 text", s)
+		r.fail(Malformed, "%s%.80q is not valid UTF-8 text", prefix, s)
 	}
 	return s
 }

@@ -24,6 +24,20 @@ func (s *Service) ForDevices() ([]byte, error) {
 	return nil, errNoAuthorityFile
 }
 
+// DeviceAuthorities returns the certificates of ForDevices as they are in force, or nil. It reads no file.
+func (s *Service) DeviceAuthorities() (all []*x509.Certificate) {
+	keys := s.Trust.Keys()
+	if keys == nil || !s.paired() {
+		return nil
+	}
+	for _, c := range keys.Certificates() {
+		if c.Option == "ca" {
+			all = append(all, c.Certificate)
+		}
+	}
+	return all
+}
+
 // ForBrowsers returns the authority with name constraints; see pairing.Keyring.ForBrowsers.
 func (s *Service) ForBrowsers() ([]byte, error) {
 	if _, err := s.ForDevices(); err != nil {

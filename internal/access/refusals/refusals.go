@@ -49,7 +49,19 @@ type Refusal struct {
 	// Reason is a clause that names the cause.
 	Reason string `json:"reason"`
 	// Advice says what to do. A Table replaces an empty advice by the usual advice for the kind.
+	// Commands stand in backticks. Only AdviseRule may put a text of the client here.
 	Advice string `json:"advice"`
+}
+
+// Cause is the part of a Refusal that does not name the client. The zero value is no refusal.
+type Cause struct {
+	Kind           Kind
+	Reason, Advice string
+}
+
+// Of returns the refusal of a client for this cause.
+func (c Cause) Of(address, user, client string) Refusal {
+	return Refusal{Kind: c.Kind, Address: address, User: user, Client: client, Reason: c.Reason, Advice: c.Advice}
 }
 
 // Line is the last refusal of one kind for one client, with the number of such refusals.
