@@ -22,6 +22,8 @@ type Text struct {
 	fallback []int
 	// begins is true for the bytes with which a match can begin.
 	begins [256]bool
+	// lowBytes is true for the lowest byte of the code point of each letter.
+	lowBytes [256]bool
 }
 
 // letter has a character in all its cases. Unicode gives a character at most four, and fewer cases are repeated.
@@ -55,6 +57,9 @@ func NewText(text string) (*Text, error) {
 		}
 		t.letters = append(t.letters, letterOf(r))
 		t.fallback = append(t.fallback, matched)
+		for _, variant := range letterOf(r) {
+			t.lowBytes[byte(variant)] = true
+		}
 	}
 	for _, r := range t.letters[0] {
 		t.begins[string(r)[0]] = true
@@ -79,18 +84,38 @@ func (t *Text) In(data []byte) bool {
 	if t.inStored(data) {
 		return true
 	}
-	return bytes.IndexByte(data, backslash) >= 0 && t.inUnescaped(data)
+	return t.hasEscapedLetter(data) && t.inUnescaped(data)
+}
+
+// hasEscapedLetter reports whether an escape in data may stand for a letter of the text. Only then can the decoded
+// data have a match that the stored data lacks.
+func (t *Text) hasEscapedLetter(data []byte) bool {
+	for {
+		at := bytes.IndexByte(data, backslash)
+		if at < 0 {
+			return false
+		}
+		r, size := decodeUnescaped(data[at:])
+		if t.lowBytes[byte(r)] {
+			return true
+		}
+		data = data[at+size:]
+	}
 }
 
 func (t *Text) inUnescaped(data []byte) bool {
 	matched := 0
-	for len(data) > 0 {
-		r, size := decodeUnescaped(data)
+	for i := 0; i < len(data); {
+		if matched == 0 && !t.begins[data[i]] && data[i] != backslash {
+			i++
+			continue
+		}
+		r, size := decodeUnescaped(data[i:])
 		matched = t.advance(matched, r)
 		if matched == len(t.letters) {
 			return true
 		}
-		data = data[size:]
+		i += size
 	}
 	return false
 }
