@@ -38,7 +38,7 @@ func (n *Node) serveHTTP() {
 	mux.Handle("/", n.httpWhenKnown(n.requireTLS(n.ports.trust.CheckCertificate, dropAbandonedAcks(n.ports.web))))
 	conns := n.ports.httpConns
 	s := &http.Server{
-		Handler:           conns.unlessRefused(n.refuseMQTTUpgrades(mux)),
+		Handler:           conns.unlessRefused(n.countMQTTUpgrades(mux)),
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second,
 		WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 		ConnState: conns.track,

@@ -52,18 +52,15 @@ func (n *Node) refuseConnect(nc net.Conn, use string) {
 	_ = nc.Close()
 }
 
-// refuseMQTTUpgrades refuses and counts each request for MQTT over WebSocket, whatever its path.
-func (n *Node) refuseMQTTUpgrades(next http.Handler) http.Handler {
+// countMQTTUpgrades counts a refusal for each request for MQTT over WebSocket. The request gets the usual answer of its
+// path, which opens no WebSocket.
+func (n *Node) countMQTTUpgrades(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !refusals.IsMQTTUpgrade(r.Header) {
-			next.ServeHTTP(w, r)
-			return
+		if refusals.IsMQTTUpgrade(r.Header) {
+			nc := r.Context().Value(connKey{}).(net.Conn)
+			n.ports.auth.TurnedAway(n.wrongPortRefusal(nc, "MQTT over WebSocket", httpPortUse))
 		}
-		nc := r.Context().Value(connKey{}).(net.Conn)
-		refusal := n.wrongPortRefusal(nc, "MQTT over WebSocket", httpPortUse)
-		n.ports.auth.TurnedAway(refusal)
-		w.Header().Set("Connection", "close")
-		http.Error(w, refusal.Reason, http.StatusBadRequest)
+		next.ServeHTTP(w, r)
 	})
 }
 
