@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"strings"
 
 	"edged/internal/access/refusals"
 	"edged/internal/mqtt/mqttmsg"
@@ -65,9 +66,6 @@ func parseFromClient(first byte, body []byte, version byte) (*mqtt.Packet, error
 // code of any broken packet.
 var aboutTopic = regexp.MustCompile(`^the (topic ("|is |has )|filter "|Response Topic ")`)
 
-const topicAdvice = "Correct the topic or the filter in the client. Only a subscription may have + or #. " +
-	"Each stands for a whole level, and # comes last, as in home/+/door or home/#."
-
 // causeOf returns the cause of a refusal. A wrong topic is quoted only if the client's CONNECT was accepted.
 func causeOf(err error, isAccepted bool) refusals.Cause {
 	if explained, ok := errors.AsType[*explainedError](err); ok {
@@ -76,18 +74,34 @@ func causeOf(err error, isAccepted bool) refusals.Cause {
 	kind, reason := classify(err)
 	code := mqttsession.CodeOf(err)
 	isWrongTopic := code == mqtt.BadTopic || code == mqtt.BadFilter || aboutTopic.MatchString(reason)
-	if kind != refusals.Malformed || !isWrongTopic {
-		return refusals.Cause{Kind: kind, Reason: reason}
+	cause := refusals.Cause{Kind: kind, Reason: reason}
+	switch {
+	case isWrongTopic && strings.Contains(reason, "wildcard"):
+		cause.Advice = "Correct the topic or the filter in the client. Only a subscription may have + or #. " +
+			"Each stands for a whole level, and # comes last, as in home/+/door or home/#."
+	case isWrongTopic:
+		cause.Advice = "Correct the topic or the filter in the client."
+	case code == mqtt.BadClientID:
+		cause.Advice = "Give the client a short id of its own."
+	case strings.HasSuffix(reason, "a password without a user name"):
+		cause.Advice = "Enter the user name in the client, or remove the password."
+	case code == mqtt.TooLarge && strings.HasPrefix(reason, "a packet of"):
+		cause.Advice = "Make the client send smaller messages, or raise the setting mqtt-max-packet."
 	}
-	if isAccepted {
-		reason = err.Error()
+	if isWrongTopic && isAccepted {
+		cause.Reason = err.Error()
 	}
-	return refusals.Cause{Kind: kind, Reason: reason, Advice: topicAdvice}
+	return cause
 }
 
 // missingRight returns the cause for a client that may not read or write a topic or filter.
 func missingRight(policy *rights.Policy, who rights.Who, op rights.Operation, name string) refusals.Cause {
 	cause := refusals.Cause{Kind: refusals.Right, Reason: fmt.Sprintf("this user may not %v %.80q", op, name)}
+	if op == rights.Write && mqttmsg.IsReserved(name) {
+		cause.Reason = fmt.Sprintf("clients do not publish to %.80q, which only the broker uses", name)
+		cause.Advice = "Give the client a topic that does not begin with $."
+		return cause
+	}
 	on, _ := resourceOf(name)
 	if on.Kind != rights.Message || mqttmsg.HasWildcard(name) || !policy.Knows(who) {
 		return cause

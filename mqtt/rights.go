@@ -85,7 +85,8 @@ func resourceOf(name string) (on rights.Resource, keys string) {
 func (s *Server) may(who rights.Who, op rights.Operation, name string) error {
 	if op == rights.Write && mqttmsg.IsReserved(name) {
 		s.cfg.Desk.Refused(who, "may not publish to %.80q, which only the broker uses", name)
-		return &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("clients do not publish to %.80q", name)}
+		answer := &mqtt.Error{Code: mqtt.NotAuthorized, Text: fmt.Sprintf("clients do not publish to %.80q", name)}
+		return &explainedError{error: answer, cause: missingRight(s.cfg.Desk.Policy(), who, op, name)}
 	}
 	on, keys := resourceOf(name)
 	if !s.cfg.Desk.May(who, op, on) {

@@ -187,7 +187,7 @@ func (r *reader) connect(p *Packet) {
 		c.Version -= 128
 	}
 	if r.err == nil && !(name == "MQTT" && (c.Version == V3 || c.Version == V5) || name == "MQIsdp" && c.Version == V31) {
-		r.fail(BadVersion, "protocol %.20q, version %d; MQTT 3.1.1 and 5.0 are spoken here", name, c.Version)
+		r.fail(BadVersion, "protocol %.20q, version %d; MQTT 3.1, 3.1.1 and 5.0 are spoken here", name, c.Version)
 		return
 	}
 	r.v5 = c.Version == V5
@@ -196,8 +196,11 @@ func (r *reader) connect(p *Packet) {
 	c.Clean, c.HasUser = flags&2 != 0, flags&128 != 0
 	hasWill, qos := flags&4 != 0, flags>>3&3
 	unused := flags&1 != 0 || !hasWill && flags&0x38 != 0 // MQTT 3.1 ignores these bits
-	if unused && c.Version != V31 || qos == 3 || !r.v5 && flags&0xC0 == 0x40 {
+	hasOnlyPassword := flags&0xC0 == 0x40
+	if (unused && c.Version != V31) || qos == 3 {
 		r.fail(Malformed, "the flags of CONNECT are %#x", flags)
+	} else if hasOnlyPassword && !r.v5 {
+		r.fail(Malformed, "the client sends a password without a user name")
 	}
 	if r.v5 {
 		p.Properties = r.properties(CONNECT)
@@ -209,8 +212,8 @@ func (r *reader) connect(p *Packet) {
 			w.Properties = r.properties(will)
 		}
 		w.Topic, w.Payload = r.text(), slices.Clone(r.data())
-		if r.err == nil {
-			r.err = CheckTopic(w.Topic)
+		if err := CheckTopic(w.Topic); err != nil {
+			r.fail(BadTopic, "in the will, %v", err)
 		}
 		c.Will = w
 	}

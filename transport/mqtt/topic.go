@@ -22,8 +22,8 @@ func CheckTopic(topic string) error {
 	case topic == "":
 		return fault(BadTopic, "the topic is empty")
 	case len(topic) > MaxTopicBytes || strings.Count(topic, "/") >= MaxTopicLevels:
-		return fault(BadTopic, "the topic has %d bytes and %d levels, but at most %d and %d are allowed",
-			len(topic), strings.Count(topic, "/")+1, MaxTopicBytes, MaxTopicLevels)
+		return fault(BadTopic, "the topic %.80q has %d bytes and %d levels, but at most %d and %d are allowed",
+			topic, len(topic), strings.Count(topic, "/")+1, MaxTopicBytes, MaxTopicLevels)
 	case strings.ContainsAny(topic, "+#"):
 		return fault(BadTopic, "the topic %.80q has a wildcard, which only filters may have", topic)
 	case !ValidText(topic):
