@@ -5,7 +5,7 @@ go 1.26.4
 require (
 	github.com/compose-spec/compose-go/v2 v2.9.1
 	github.com/quasilyte/go-ruleguard/dsl v0.3.23
-	k8s.io/api v0.35.0
+	k8s.io/api v0.35.12
 	sigs.k8s.io/yaml v1.6.0
 )
 
@@ -33,7 +33,7 @@ require (
 	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.45.0 // indirect
 	gopkg.in/inf.v0 v0.9.1 // indirect
-	k8s.io/apimachinery v0.35.0 // indirect
+	k8s.io/apimachinery v0.35.12 // indirect
 	k8s.io/klog/v2 v2.130.1 // indirect
 	k8s.io/kube-openapi v0.0.0-20250910181357-589584f1c912 // indirect
 	k8s.io/utils v0.0.0-20251002143259-bc988d571ff4 // indirect

@@ -108,7 +108,11 @@ func (g groupGuard) onJoin(ctx context.Context, req *JoinGroupRequest) error {
 	}
 	topics := groups.Subscribed(*req)
 	if some := g.c.readable(topics); len(some) > 0 && len(some) < len(topics) {
-		req.Protocols = subscribedOnlyTo(req.Protocols, some)
+		protocols, err := subscribedOnlyTo(req.Protocols, some)
+		if err != nil {
+			return g.c.closeUnencodable("a member's subscription")
+		}
+		req.Protocols = protocols
 		topics = groups.Subscribed(*req)
 	}
 	id := MemberIdentity{Group: req.Group, Member: req.Member, Instance: req.Instance}
@@ -166,12 +170,18 @@ func (g groupGuard) completeAssignments(ctx context.Context, req SyncGroupReques
 	if len(hidden) == 0 {
 		return req.Assignments, nil
 	}
-	return assignHidden(req.Assignments, use.Members, hidden), nil
+	assignments, err := assignHidden(req.Assignments, use.Members, hidden)
+	if err != nil {
+		return nil, g.c.closeUnencodable("a member's assignment")
+	}
+	return assignments, nil
 }
 
 // assignHidden returns an assignment for each member. It deals the partitions of the hidden topics to their subscribers
 // round-robin, and takes the rest from what the leader gave.
-func assignHidden(given []GroupAssignment, members map[string][]string, hidden map[string]int) []GroupAssignment {
+func assignHidden(
+	given []GroupAssignment, members map[string][]string, hidden map[string]int,
+) ([]GroupAssignment, error) {
 	ids := slices.Sorted(maps.Keys(members))
 	of := map[string]*kmsg.ConsumerMemberAssignment{}
 	for _, id := range ids {
@@ -199,6 +209,9 @@ func assignHidden(given []GroupAssignment, members map[string][]string, hidden m
 	out := make([]GroupAssignment, len(ids))
 	for i, id := range ids {
 		out[i] = GroupAssignment{id, of[id].AppendTo(nil)}
+		if out[i].Assignment == nil {
+			return nil, errUnencodable
+		}
 	}
-	return out
+	return out, nil
 }

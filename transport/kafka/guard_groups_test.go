@@ -14,7 +14,11 @@ func TestAssignHidden_dealsEachPartitionOnce(t *testing.T) {
 	given := []GroupAssignment{{"a", leaders.AppendTo(nil)}, {"b", []byte("garbage")}, {"nobody", nil}}
 	members := map[string][]string{"a": {"hidden", "open"}, "b": {"gone", "hidden"}, "leader": {"open"}}
 	got := ""
-	for _, a := range assignHidden(given, members, map[string]int{"hidden": 3, "gone": 0}) {
+	assignments, err := assignHidden(given, members, map[string]int{"hidden": 3, "gone": 0})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range assignments {
 		var read kmsg.ConsumerMemberAssignment
 		if err := read.ReadFrom(a.Assignment); err != nil {
 			t.Fatal(err)

@@ -74,7 +74,7 @@ func (c *conn) readable(topics []string) []string {
 
 // subscribedOnlyTo returns the protocols of a classic consumer with only these topics, which are sorted. A subscription
 // that cannot be decoded stays as it is.
-func subscribedOnlyTo(protocols []GroupProtocol, topics []string) []GroupProtocol {
+func subscribedOnlyTo(protocols []GroupProtocol, topics []string) ([]GroupProtocol, error) {
 	out := slices.Clone(protocols)
 	for i, p := range out {
 		var sub kmsg.ConsumerMemberMetadata
@@ -84,7 +84,10 @@ func subscribedOnlyTo(protocols []GroupProtocol, topics []string) []GroupProtoco
 				return !found
 			})
 			out[i].Metadata = sub.AppendTo(nil)
+			if out[i].Metadata == nil {
+				return nil, errUnencodable
+			}
 		}
 	}
-	return out
+	return out, nil
 }

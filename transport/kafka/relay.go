@@ -158,16 +158,20 @@ func (r *relay) exchange(frame []byte, reserve func(int64) error) ([]byte, error
 
 // ask is pass for a request of this node's own making.
 func (c *conn) ask(ctx context.Context, node record.NodeID, req kmsg.Request) (kmsg.Response, error) {
-	answer, err := c.forward(ctx, node, frameOf(req), nil)
+	answer, err := c.forwardRequest(ctx, node, req)
 	if err != nil {
 		return nil, err
 	}
 	return readAnswer(req, answer)
 }
 
-// frameOf encodes a request, without its length.
-func frameOf(req kmsg.Request) []byte {
-	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("edged")).AppendRequest(nil, req, 0)[lengthSize:]
+// forwardRequest encodes a request and forwards it. A request that cannot be encoded closes the client's connection.
+func (c *conn) forwardRequest(ctx context.Context, node record.NodeID, req kmsg.Request) ([]byte, error) {
+	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("edged")).AppendRequest(nil, req, 0)
+	if frame == nil {
+		return nil, c.closeUnencodable("the relayed request " + kmsg.NameForKey(req.Key()))
+	}
+	return c.forward(ctx, node, frame[lengthSize:], nil)
 }
 
 // readAnswer decodes another node's answer to a request.

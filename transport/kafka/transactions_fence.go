@@ -121,11 +121,11 @@ func (c *conn) tellAge(ctx context.Context, node record.NodeID) error {
 		return err
 	}
 	req := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "edged", ClientSoftwareVersion: "relay"}
-	if _, err := c.forward(ctx, node, frameOf(req), nil); err != nil {
+	if _, err := c.forwardRequest(ctx, node, req); err != nil {
 		return err
 	}
 	req.UnknownTags.Set(tagClientAge, binary.BigEndian.AppendUint64(nil, uint64(time.Since(c.txn.opened))))
-	_, err = c.forward(ctx, node, frameOf(req), nil)
+	_, err = c.forwardRequest(ctx, node, req)
 	r.toldAge = err == nil
 	return err
 }

@@ -111,7 +111,7 @@ func (c *conn) tryWriteInline(q *call) {
 	if next {
 		q.gather(&c.out.output)
 	}
-	if !next || !c.tryWrite(&c.out.output) {
+	if !next || c.out.unencodable != "" || !c.tryWrite(&c.out.output) {
 		notify(c.wakeWriter)
 		return
 	}
@@ -158,6 +158,9 @@ func (c *conn) write(calls []*call, out *output) error {
 			return err
 		}
 	}
+	if out.unencodable != "" && c.ctx.Err() == nil {
+		return c.closeUnencodable("the response to " + out.unencodable)
+	}
 	return nil
 }
 
@@ -176,6 +179,9 @@ type output struct {
 	buf        []byte
 	batches    []splice
 	batchBytes int // bytes of them
+	// unencodable names the request whose response could not be encoded, if any. The responses before that one are
+	// still written, because they may acknowledge records. No later response is, and the connection is closed.
+	unencodable string
 }
 
 // splice is batches that belong at offset at of the output's buffer.
@@ -220,20 +226,23 @@ func (o *output) take() net.Buffers {
 
 // gather adds the answer to the output, if there is one and it is not there yet.
 func (q *call) gather(o *output) {
-	if q.answer == nil {
+	if q.answer == nil || o.unencodable != "" {
 		return
 	}
 	if q.prepare != nil {
 		q.prepare()
 	}
 	before := o.size()
-	q.encode(o)
+	if !q.encode(o) {
+		o.unencodable = kmsg.NameForKey(q.key)
+		return
+	}
 	q.meter(rights.Read, o.size()-before-q.metered)
 	q.answer = nil // its memory goes before the next one is encoded
 }
 
-// encode adds the answer with its length and header.
-func (q *call) encode(o *output) {
+// encode adds the answer with its length and header. If kmsg refuses the answer, encode adds nothing and returns false.
+func (q *call) encode(o *output) bool {
 	at, before := len(o.buf), o.size()
 	o.buf = append(o.buf, 0, 0, 0, 0)
 	o.buf = binary.BigEndian.AppendUint32(o.buf, uint32(q.correlation))
@@ -241,17 +250,30 @@ func (q *call) encode(o *output) {
 	if q.answer.IsFlexible() && q.key != keyApiVersions {
 		o.buf = append(o.buf, 0)
 	}
-	if resp, ok := q.answer.(*kmsg.FetchResponse); ok {
-		encodeFetch(o, resp)
-	} else {
-		o.buf = q.answer.AppendTo(o.buf)
+	if !encodeBody(o, q.answer) {
+		o.buf = o.buf[:at]
+		return false
 	}
 	binary.BigEndian.PutUint32(o.buf[at:], uint32(o.size()-before-lengthSize))
+	return true
+}
+
+// encodeBody adds a response behind its header, and reports whether kmsg could encode the response.
+func encodeBody(o *output, resp kmsg.Response) bool {
+	if fetch, ok := resp.(*kmsg.FetchResponse); ok {
+		return encodeFetch(o, fetch)
+	}
+	buf := resp.AppendTo(o.buf)
+	if buf == nil {
+		return false
+	}
+	o.buf = buf
+	return true
 }
 
 // encodeFetch encodes a fetch response without copying its batches. kmsg encodes the response with empty batches.
 // encodeFetch then walks those bytes, and splices in each partition's batches and their length.
-func encodeFetch(o *output, resp *kmsg.FetchResponse) {
+func encodeFetch(o *output, resp *kmsg.FetchResponse) bool {
 	var batches [][]byte
 	for i := range resp.Topics {
 		for j := range resp.Topics[i].Partitions {
@@ -261,6 +283,9 @@ func encodeFetch(o *output, resp *kmsg.FetchResponse) {
 		}
 	}
 	bare := resp.AppendTo(make([]byte, 0, 256))
+	if bare == nil {
+		return false
+	}
 	r := kbin.Reader{Src: bare}
 	copied := 0
 	flexible := resp.IsFlexible()
@@ -321,4 +346,5 @@ func encodeFetch(o *output, resp *kmsg.FetchResponse) {
 		tags()
 	}
 	o.buf = append(o.buf, bare[copied:]...)
+	return true
 }
