@@ -19,6 +19,14 @@ DATE    ?= $(shell TZ=UTC git show -s --date=format-local:%Y-%m-%dT%H:%M:%SZ --f
 # The commits that count as released, oldest first. A copy of the tree that only installs may lack the list.
 released := $(shell awk '/^[0-9]/ { print $$2 }' $(wildcard internal/dev/released/list.txt) </dev/null)
 
+# The newest patch release of the Go in go.mod. An older Go fetches this version, unless the user has set GOTOOLCHAIN.
+# A toolchain line in go.mod would make earlier patch releases fetch too, which fails without a network.
+PATCHED_GO := go1.26.12
+fetched_go := $(if $(GOTOOLCHAIN),,$(shell mk/toolchain $(PATCHED_GO)))
+ifneq ($(fetched_go),)
+export GOTOOLCHAIN := $(fetched_go)
+endif
+
 # Health and metrics are plain HTTP/1.1, so HTTP/2 stays out, and so does the library's generator of manuals.
 TAGS := nethttpomithttp2,urfave_cli_no_docs
 # The race detector needs cgo, and with cgo Pebble would compile a zstd in C that no release has.
@@ -87,14 +95,16 @@ build: go-ready ## build edged and edgectl into bin/
 	@echo "building bin/edged and bin/edgectl (minutes the first time, then seconds)"
 	@$(BUILD) -o bin/ $(COMMANDS)
 
-# Since 1.21 Go fetches the version that go.mod names, where it may and can.
+# Since 1.21 Go fetches a newer version, where it may and can. Only the outermost make warns of missing patches.
 .PHONY: go-ready
 go-ready:
 	@need=go$$(sed -n 's/^go //p' go.mod); how="install it from https://go.dev/dl/"; \
 	command -v go >/dev/null || { echo "edged needs $$need or later and there is no go in PATH: $$how" >&2; exit 1; }; \
 	have=$$(go env GOVERSION 2>/dev/null) || have=$$(GOTOOLCHAIN=local go env GOVERSION); \
-	[ "$$(printf '%s\n' "$$need" "$${have#devel }" | sort -V | head -n 1)" = "$$need" ] || \
-		{ echo "edged needs $$need or later and this is $${have:-an older one}: $$how" >&2; exit 1; }
+	at_least() { [ "$$(printf '%s\n' "$$1" "$${have#devel }" | sort -V | head -n 1)" = "$$1" ]; }; \
+	at_least "$$need" || { echo "edged needs $$need or later and this is $${have:-an older one}: $$how" >&2; exit 1; }; \
+	at_least $(PATCHED_GO) || [ $(MAKELEVEL) != 0 ] || \
+		echo "warning: $$have lacks the fixes of $(PATCHED_GO); to fetch that Go, set GOTOOLCHAIN=$(PATCHED_GO)" >&2
 
 include mk/test.mk
 
@@ -183,7 +193,7 @@ release-check: ## run every rig that CI leaves out, and print a table; continues
 
 .PHONY: env
 env: ## print make's flags for a shell: eval "$(make -s env)"
-	@echo "export CGO_ENABLED=$(CGO_ENABLED) GOFLAGS='$(SHARED_FLAGS) -vet=off'"
+	@echo "export CGO_ENABLED=$(CGO_ENABLED) GOFLAGS='$(SHARED_FLAGS) -vet=off'$(fetched_go:%= GOTOOLCHAIN=%)"
 
 .PHONY: format
 format: ## format all Go files
