@@ -126,3 +126,15 @@ func TestVersion_withoutTheHistoryIsNoReleaseAndStillAnUpgrade(t *testing.T) {
 	archive.write("VERSION", "0.5.0\n")
 	c.isUpgrade(fifth, archive.expectVersion(`0\.5\.0-unknown`), sixth)
 }
+
+func TestVersion_fitsANodeWithTwoDigitsInItsNumber(t *testing.T) {
+	c := newRelease(t)
+	c.write("VERSION", "0.10.0\n")
+	c.commit()
+
+	shallow := checkout{t, t.TempDir()}
+	shallow.run("git", "clone", "--depth=1", "file://"+c.dir, ".")
+	shallow.write("main.go", "package main")
+	longest := shallow.expectVersion(`0\.10\.0-t[0-9]{10}-g[0-9a-f]+-dirty`)
+	c.isUpgrade("0.9.0", "0.9.0-unknown", "0.10.0", longest)
+}

@@ -46,7 +46,7 @@ type findings struct {
 	all   []placedFinding
 	names map[string]string
 	lock  *lock.Report // nil if the cluster has not described its lock
-	// versions has each version that an answering node runs, sorted.
+	// versions has each version that an answering node runs, oldest first.
 	versions []string
 }
 
@@ -502,7 +502,7 @@ func checkVersions(f *findings, seen []nodeView) {
 			f.versions = append(f.versions, orDash(v.node.Version))
 		}
 	}
-	slices.Sort(f.versions)
+	slices.SortFunc(f.versions, compareVersions)
 	f.versions = slices.Compact(f.versions)
 	switch n := len(f.versions); {
 	case n == 1:
