@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"edged/internal/cluster/features"
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/testrun"
 	"edged/record"
 
@@ -103,7 +104,7 @@ func TestFirstStart_aPowerCutAtAnySyncLeavesANodeThatStarts(t *testing.T) {
 		var mu sync.Mutex
 		var cuts []cut
 		dir := t.TempDir()
-		disk := vfs.NewCrashableMem()
+		disk := crashfs.New()
 		chance := rand.New(rand.NewPCG(1, 1))
 		cutPower := func(path string) {
 			mu.Lock()

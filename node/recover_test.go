@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"edged/client"
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/testrun"
 	"edged/metadata"
 	"edged/partition"
@@ -280,9 +281,9 @@ func TestRecover_aSurvivorThatWasBehindGivesNothingTwiceAndKeepsTheLostOut(t *te
 func TestRecover_aPowerCutAtAnyStepIsResumed(t *testing.T) {
 	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "starts many nodes")
 	t.Parallel()
-	var disks []*vfs.MemFS
+	var disks []*crashfs.FS
 	nodes := startClusterWith(t, 3, func(_ *Config, o *Options) {
-		disks = append(disks, vfs.NewCrashableMem())
+		disks = append(disks, crashfs.New())
 		o.FS = disks[len(disks)-1]
 	})
 	produce(t, newProducer(t, nodes), 0, 6)
@@ -292,7 +293,7 @@ func TestRecover_aPowerCutAtAnyStepIsResumed(t *testing.T) {
 	if _, err := n.recovery.Confirm(within(t), confirmationOf(t, n)); err != nil {
 		t.Fatal(err)
 	}
-	cuts := []*vfs.MemFS{disks[0].CrashClone(vfs.CrashCloneCfg{})}
+	cuts := []*crashfs.FS{disks[0].CrashClone(vfs.CrashCloneCfg{})}
 	n.recovery.Wake()
 	first := n.view.Picture().Topic("t").Partitions[0].Group
 	for _, reached := range []func() bool{

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/crashfs"
 	"edged/node/board"
 	"edged/transport/wire"
 
@@ -18,7 +19,7 @@ import (
 func TestRelaxed_clientsGoOnAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
-		dir, addr, disk := t.TempDir(), lastingAddr(t), vfs.NewCrashableMem()
+		dir, addr, disk := t.TempDir(), lastingAddr(t), crashfs.New()
 		start := func(fs vfs.FS) *testNode {
 			n := startNodeWith(t, dir, func(c *Config, o *Options) { c.KafkaAddr, o.FS = addr, fs }, 0)
 			awaitReady(t, n)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/testrun"
 	"edged/record"
 )
@@ -130,7 +131,7 @@ func (k *keyed) check() (records int) {
 // deleted; from any other place it finds all that is newer.
 func TestCompact_keepsTheNewestOfEachKey(t *testing.T) {
 	for seed := range seedCount(12) {
-		fs := vfs.NewCrashableMem()
+		fs := crashfs.New()
 		s := mustOpen(t, fs, Options{MemTableSize: minMemTableSize})
 		k := newKeyed(t, s, 1, seed, 1+int(seed%4)*100)
 		for range 12 {

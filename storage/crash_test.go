@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/testrun"
 	"edged/record"
 )
@@ -90,7 +91,7 @@ var crashPoints = []crashPoint{
 
 // snapshot is a disk after a crash with the states that it may be in.
 type snapshot struct {
-	fs       *vfs.MemFS
+	fs       *crashfs.FS
 	possible []digests
 	at       fsOp
 }
@@ -122,8 +123,6 @@ func (c *camera) hook(op fsOp) error {
 		percent = 100 // else the half would hardly ever be there
 	}
 	possible := c.w.possible()
-	c.w.hooks.linking.Lock()
-	defer c.w.hooks.linking.Unlock()
 	clone := c.w.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(c.rng.Uint64(), 3))})
 	c.shots = append(c.shots, snapshot{clone, possible, op})
 	return nil
@@ -232,7 +231,7 @@ func equalToOne(got digests, possible []digests) bool {
 }
 
 func crashFirstStart(t *testing.T, p crashPoint, seed uint64) int {
-	w := &world{t: t, fs: vfs.NewCrashableMem(), m: newModel()}
+	w := &world{t: t, fs: crashfs.New(), m: newModel()}
 	w.record()
 	w.hooks = newHookFS(w.fs)
 	w.hooks.cacheOnly = seed%2 == 0

@@ -11,13 +11,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/record"
 )
 
 // harmed builds a store with a good mixture of everything, and returns the state it must be in, and
 // those that its last commit went through. With live the last bucket is only in the log, as
 // after a power cut.
-func harmed(t *testing.T, seed uint64, live bool) (fs *vfs.MemFS, final digests, last []digests) {
+func harmed(t *testing.T, seed uint64, live bool) (fs *crashfs.FS, final digests, last []digests) {
 	w := newWorld(t, seed)
 	for range 150 {
 		w.randomCommit(true)
@@ -210,7 +211,7 @@ func TestHarmedFiles(t *testing.T) {
 // TestLostEndOfManifest: the engine opens happily without the newest tables if the end of the
 // manifest is gone. Every place where it may end is tried.
 func TestLostEndOfManifest(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	s := mustOpen(t, mem, Options{MemTableSize: minMemTableSize})
 	mustCommit(t, s, create(1))
 	for i := range uint64(72) { // few enough buckets that the engine compacts nothing and misses no table
@@ -354,7 +355,7 @@ func TestHardStateGoneIsDamage(t *testing.T) {
 // TestLostKeysAreDamage: any one key that is gone from a group's directory, runs or
 // entries is noticed, at open, by Verify or by the read.
 func TestLostKeysAreDamage(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashfs.New()
 	w := &world{t: t, rng: rand.New(rand.NewPCG(1, 1)), fs: fs, hooks: newHookFS(fs), m: newModel(), nGroup: 2, opts: Options{MemTableSize: minMemTableSize}}
 	w.s = mustOpen(t, w.hooks, w.opts)
 	w.record()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/testrun"
 	"edged/record"
 )
@@ -109,7 +110,7 @@ func TestDataFiles_denseData(t *testing.T) {
 
 // A flush syncs the data that its tables refer to, also in the middle of a bucket, and leaves what comes meanwhile.
 func TestDataFiles_flushSyncsOnlyWhatItNeeds(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	fs := newHookFS(mem)
 	s := mustOpen(t, fs, Options{})
 	defer mustClose(t, s)

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/testrun"
 	"edged/record"
 )
@@ -113,7 +114,7 @@ func freeze(t *testing.T, in injection, seed uint64) {
 	if n := len(fatal); n > 0 {
 		t.Errorf("%d more fatal events", n)
 	}
-	for _, fs := range []*vfs.MemFS{powerOff, w.fs} {
+	for _, fs := range []*crashfs.FS{powerOff, w.fs} {
 		s := mustOpen(t, fs, Options{MemTableSize: minMemTableSize})
 		matchHistory(t, s, possible)
 		mustClose(t, s)
@@ -338,8 +339,8 @@ func errorAtOpen(t *testing.T, e error) {
 
 // TestRefusals: what Open cannot work with is named in one line with what to do.
 func TestRefusals(t *testing.T) {
-	setup := func(t *testing.T) *vfs.MemFS {
-		fs := vfs.NewMem()
+	setup := func(t *testing.T) *crashfs.FS {
+		fs := crashfs.New()
 		s := mustOpen(t, fs, Options{})
 		mustCommit(t, s, create(1))
 		mustClose(t, s)
@@ -424,7 +425,7 @@ func TestRefusals(t *testing.T) {
 // After a run that did not end well the manifest is written again before the engine goes by it: what a failed sync left in
 // the system's memory alone is on the disk then, also where nothing else is to be written.
 func TestOpen_uncleanPutsTheManifestOnTheDisk(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashfs.New()
 	s := mustOpen(t, fs, Options{})
 	mustClose(t, s)
 	desc, err := pebble.Peek("data/store", fs)

@@ -51,8 +51,6 @@ type hookFS struct {
 
 	usage func() (vfs.DiskUsage, error) // what GetDiskUsage gives, if it is set
 
-	linking sync.Mutex // MemFS locks twice for reading in Link, and hangs if a CrashClone comes between
-
 	mu   sync.Mutex
 	hook func(fsOp) error
 	rng  *rand.Rand // where a write is torn
@@ -121,13 +119,7 @@ func (h *hookFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 }
 
 func (h *hookFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	// In two steps: MemFS locks for reading twice in one, and hangs if a CrashClone comes between.
-	return h.open(opReuse, newname, func() (vfs.File, error) {
-		if err := h.FS.Rename(oldname, newname); err != nil {
-			return nil, err
-		}
-		return h.FS.OpenReadWrite(newname, c)
-	})
+	return h.open(opReuse, newname, func() (vfs.File, error) { return h.FS.ReuseForWrite(oldname, newname, c) })
 }
 
 func (h *hookFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
@@ -150,8 +142,6 @@ func (h *hookFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 }
 
 func (h *hookFS) Link(oldname, newname string) error {
-	h.linking.Lock()
-	defer h.linking.Unlock()
 	return h.FS.Link(oldname, newname)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/testrun"
 	"edged/record"
 )
@@ -17,8 +18,8 @@ import (
 var healOptions = Options{MemTableSize: 256 << 10}
 
 // noisyLog returns a closed store whose group 1 has entries of a size that do not compress, in several buckets.
-func noisyLog(t *testing.T, n, size int) (*vfs.MemFS, []Entry) {
-	fs := vfs.NewCrashableMem()
+func noisyLog(t *testing.T, n, size int) (*crashfs.FS, []Entry) {
+	fs := crashfs.New()
 	s := mustOpen(t, fs, healOptions)
 	s.UseDataFiles()
 	mustCommit(t, s, create(1))
@@ -47,7 +48,7 @@ func fileWith(t *testing.T, fs vfs.FS, what []byte) (string, int) {
 	return "", 0
 }
 
-func flipEntries(t *testing.T, fs *vfs.MemFS, es ...Entry) *vfs.MemFS {
+func flipEntries(t *testing.T, fs *crashfs.FS, es ...Entry) *crashfs.FS {
 	hurt := fs.CrashClone(vfs.CrashCloneCfg{})
 	for _, e := range es {
 		path, at := fileWith(t, hurt, e.Data[100:130])

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/record"
 )
 
@@ -37,10 +38,10 @@ func TestIdentityCrashPoints(t *testing.T) {
 
 func crashIdentity(t *testing.T, number int, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	fs := vfs.NewCrashableMem()
+	fs := crashfs.New()
 	hooks := newHookFS(fs)
 	hooks.tear.Store(true)
-	var shots []*vfs.MemFS
+	var shots []*crashfs.FS
 	shoot := func(fsOp) error {
 		percent := []int{0, 100, rng.IntN(101)}[rng.IntN(3)]
 		shots = append(shots, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(rng.Uint64(), 2))}))

@@ -9,11 +9,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/record"
 )
 
 // killed returns the disk as a killed process leaves it: with all that the kernel has.
-func killed(mem *vfs.MemFS) *vfs.MemFS {
+func killed(mem *crashfs.FS) *crashfs.FS {
 	return mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
 }
 
@@ -42,7 +43,7 @@ func reopened(t *testing.T, fs vfs.FS) *Store {
 
 func TestCommit_withoutSyncSurvivesAKill(t *testing.T) {
 	for _, cacheOnly := range []bool{false, true} {
-		mem := vfs.NewCrashableMem()
+		mem := crashfs.New()
 		fs := newHookFS(mem)
 		fs.cacheOnly = cacheOnly
 		s := reopened(t, fs)
@@ -68,7 +69,7 @@ func TestCommit_withoutSyncSurvivesAKill(t *testing.T) {
 
 // Blocks that were written and not synced may reach the disk in any order. No chunk may state that they were synced.
 func TestCommit_withoutSyncLeavesNoFalseProof(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	s := reopened(t, newHookFS(mem))
 	defer mustClose(t, s)
 	appendOne(t, s, 1, 100, true)
@@ -84,7 +85,7 @@ func TestCommit_withoutSyncLeavesNoFalseProof(t *testing.T) {
 }
 
 func TestOpen_noticesALostLog(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	fs := newHookFS(mem)
 	s := reopened(t, fs)
 	flush := make(chan struct{})
@@ -110,7 +111,7 @@ func TestOpen_noticesALostLog(t *testing.T) {
 	close(flush)
 	mustClose(t, s)
 	for name, c := range map[string]struct {
-		disk *vfs.MemFS
+		disk *crashfs.FS
 		log  string
 	}{"killed, older log": {dead, logs[0]}, "killed, newest log": {dead, logs[1]}, "closed": {mem, logs[1]}} {
 		if last := lastIndexOf(t, killed(c.disk)); last != 20 {

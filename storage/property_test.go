@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/record"
 )
 
@@ -17,7 +18,7 @@ import (
 type world struct {
 	t      testing.TB
 	rng    *rand.Rand
-	fs     *vfs.MemFS
+	fs     *crashfs.FS
 	hooks  *hookFS
 	s      *Store
 	m      *model
@@ -32,7 +33,7 @@ type world struct {
 }
 
 func newWorld(t testing.TB, seed uint64) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), fs: vfs.NewCrashableMem(), m: newModel(), nGroup: 5}
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), fs: crashfs.New(), m: newModel(), nGroup: 5}
 	w.hooks = newHookFS(w.fs)
 	w.hooks.cacheOnly = seed%2 == 0
 	w.opts = Options{MemTableSize: minMemTableSize}
@@ -235,7 +236,7 @@ func (w *world) crash() {
 }
 
 // adopt goes on with a store that another one left, and with a model equal to it.
-func (w *world) adopt(fs *vfs.MemFS) {
+func (w *world) adopt(fs *crashfs.FS) {
 	w.t.Helper()
 	w.fs = fs
 	w.hooks = newHookFS(fs)

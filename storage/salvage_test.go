@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/testrun"
 	"edged/record"
 )
@@ -75,8 +76,8 @@ func TestSalvage_agreesWithTheEngine(t *testing.T) {
 }
 
 // filled returns the disk of a killed store with three groups, in tables, data files and a write-ahead log.
-func filled(t *testing.T) *vfs.MemFS {
-	mem := vfs.NewCrashableMem()
+func filled(t *testing.T) *crashfs.FS {
+	mem := crashfs.New()
 	s := mustOpen(t, mem, Options{MemTableSize: 256 << 10})
 	mustCommit(t, s, create(1), create(2), create(3))
 	rng := rand.NewChaCha8([32]byte{})
@@ -155,7 +156,7 @@ func checkSalvage(t *testing.T, name string, s *Salvage, logs map[record.GroupID
 
 // After a power cut at any moment of a repair there is the old store, or the new one with the old one set aside.
 func TestReplace_survivesAPowerCut(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	if _, err := OpenIdentity("data", mem); err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +165,7 @@ func TestReplace_survivesAPowerCut(t *testing.T) {
 	mustClose(t, old)
 	hooks := newHookFS(mem)
 	s := mustSalvage(t, hooks)
-	cuts := make(chan *vfs.MemFS, 1000)
+	cuts := make(chan *crashfs.FS, 1000)
 	hooks.set(func(op fsOp) error {
 		if op.after && (op.kind == opSync || op.kind == opRename) {
 			cuts <- mem.CrashClone(vfs.CrashCloneCfg{})
@@ -211,7 +212,7 @@ func TestReplace_needsRoom(t *testing.T) {
 
 // A damaged compacted segment costs its block. A missing one costs nothing while what it replaced is there.
 func TestSalvage_keptSection(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	s := mustOpen(t, mem, Options{})
 	mustCommit(t, s, create(1))
 	var log []Entry

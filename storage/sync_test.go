@@ -9,12 +9,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/record"
 )
 
 // TestSync_makesDurableWhatWasCommittedBefore, and lets commits pass that come while it waits for the disk.
 func TestSync_makesDurableWhatWasCommittedBefore(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	fs := newHookFS(mem)
 	s := mustOpen(t, fs, Options{})
 	mustCommit(t, s, create(1))
@@ -63,7 +64,7 @@ func TestSync_makesDurableWhatWasCommittedBefore(t *testing.T) {
 func TestSync_whileLargeEntriesCome(t *testing.T) {
 	const entries = 500
 	for seed := range seedCount(12) {
-		mem := vfs.NewCrashableMem()
+		mem := crashfs.New()
 		s := mustOpen(t, mem, Options{MemTableSize: minMemTableSize})
 		mustCommit(t, s, create(1))
 		var last atomic.Uint64

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/seeds"
 )
 
@@ -18,7 +19,7 @@ import (
 func TestTail_theLogIsWhatWasWritten(t *testing.T) {
 	for _, seed := range seeds.FewOr(4, 16) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		mem := vfs.NewCrashableMem()
+		mem := crashfs.New()
 		fs := newHookFS(mem)
 		check := func(when string, read func() []byte, want []byte) {
 			got := read()

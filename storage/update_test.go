@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/dev/crashfs"
 	"edged/record"
 )
 
@@ -163,7 +164,7 @@ func TestCutToTheBase(t *testing.T) {
 
 // TestNilCommitSyncs: what was committed without sync is durable after Commit(nil, true).
 func TestNilCommitSyncs(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashfs.New()
 	s := mustOpen(t, fs, Options{})
 	if err := s.Commit([]Update{create(1), {Group: 1, Entries: batches(1, 1, 0, 3, 10)}}, false); err != nil {
 		t.Fatal(err)
@@ -207,7 +208,7 @@ func TestEntriesUpToMaxBytes(t *testing.T) {
 
 // TestLargeEntriesAndCheckpoints: those above the memtable go round it, and are kept.
 func TestLargeEntriesAndCheckpoints(t *testing.T) {
-	fs := vfs.NewCrashableMem()
+	fs := crashfs.New()
 	s := mustOpen(t, fs, Options{MemTableSize: 256 << 10})
 	next, index := record.Offset(0), uint64(1)
 	mustCommit(t, s, create(1), create(2))
@@ -216,7 +217,7 @@ func TestLargeEntriesAndCheckpoints(t *testing.T) {
 			Update{Group: 2, Entries: batches(index, 1, next, 2, 100), Checkpoint: &Checkpoint{State: make([]byte, size)}})
 		index, next = index+2, next+4
 	}
-	for _, disk := range []*vfs.MemFS{fs.CrashClone(vfs.CrashCloneCfg{}), fs} {
+	for _, disk := range []*crashfs.FS{fs.CrashClone(vfs.CrashCloneCfg{}), fs} {
 		if disk == fs {
 			mustClose(t, s)
 		}

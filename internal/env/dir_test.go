@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/internal/dev/crashfs"
 )
 
 var numbers = File[[]int]{Name: "numbers.json", MaxBytes: 16}
 
 func TestSave_survivesAPowerCutAndARefusedValue(t *testing.T) {
-	disk := vfs.NewCrashableMem()
+	disk := crashfs.New()
 	if err := numbers.Save(Dir{FS: disk}, []int{1, 2}); err != nil {
 		t.Fatal(err)
 	}

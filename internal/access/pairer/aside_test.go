@@ -7,6 +7,7 @@ import (
 	"edged/internal/access/pairing"
 	"edged/internal/data/aside"
 	"edged/internal/data/stranded"
+	"edged/internal/dev/crashfs"
 	"edged/internal/env"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,7 +21,7 @@ func TestFinishJoin_noPowerCutForgetsRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	data := env.Dir{FS: mem, Path: "/"}
 	sets := pairing.In(data, stranded.Folder)
 	check(errors.Join(mem.MkdirAll(sets.Path, 0o700), sets.Replace("a.json", []byte(`{"topic":"t","records":3}`))))

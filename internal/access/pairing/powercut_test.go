@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/env"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -12,7 +13,7 @@ import (
 
 // After a power cut before any operation of a join, the node is the old one or the new one, with all its files.
 func TestJoin_powerCutAtEachOperation(t *testing.T) {
-	mem := vfs.NewCrashableMem()
+	mem := crashfs.New()
 	data := env.Dir{FS: mem, Path: "/"}
 	must(t, data.Replace("identity", []byte("old")))
 	committed := false

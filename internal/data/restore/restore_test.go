@@ -4,6 +4,7 @@ import (
 	"context"
 	"edged/consumergroup"
 	"edged/internal/base/finding"
+	"edged/internal/dev/crashfs"
 	"edged/internal/env"
 	"edged/mqtt"
 	"errors"
@@ -224,10 +225,10 @@ func TestRun_namesTooLittleSpaceBeforeItWrites(t *testing.T) {
 
 func TestRun_interruptedLeavesNothingThatStarts(t *testing.T) {
 	dir, _ := writeBackup(t)
-	fs := vfs.NewCrashableMem()
+	fs := crashfs.New()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var powerCut *vfs.MemFS
+	var powerCut *crashfs.FS
 	_, err := Run(ctx, dir, Options{DataDir: "data", FS: fs, Progress: func(step string, done int64, _ int64) {
 		if strings.HasPrefix(step, "writing") && done > 0 {
 			powerCut = fs.CrashClone(vfs.CrashCloneCfg{})
@@ -237,7 +238,7 @@ func TestRun_interruptedLeavesNothingThatStarts(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v", err)
 	}
-	for _, fs := range []*vfs.MemFS{fs, powerCut} {
+	for _, fs := range []*crashfs.FS{fs, powerCut} {
 		if _, err := storage.OpenIdentity("data", fs); err == nil || !strings.Contains(err.Error(), "run `edged restore` again") {
 			t.Errorf("a node would start: %v", err)
 		}

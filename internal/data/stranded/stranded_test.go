@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/env"
 	"edged/record"
 	"edged/storage"
@@ -21,7 +22,7 @@ const (
 
 // disk is a file system in memory whose free space a test sets.
 type disk struct {
-	*vfs.MemFS
+	*crashfs.FS
 	free *uint64
 }
 
@@ -38,7 +39,7 @@ type testLog struct {
 
 func newLog(t *testing.T, values ...string) testLog {
 	t.Helper()
-	d := disk{vfs.NewCrashableMem(), new(uint64(1 << 29))}
+	d := disk{crashfs.New(), new(uint64(1 << 29))}
 	store, err := storage.Open("data", d, storage.Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/memnet"
 	"edged/partition"
 	"edged/record"
@@ -493,7 +494,7 @@ const repairedWithin = 30 * time.Second
 func namesHosts(file string) bool { return file == "members" || file == "addresses.json" }
 
 // rot flips one bit of a file that a node keeps and whose name ends so, and says of which. Again puts it right.
-func (w *world) rot(fs *vfs.MemFS, suffix string) (where string, again func(*vfs.MemFS) error, err error) {
+func (w *world) rot(fs *crashfs.FS, suffix string) (where string, again func(*crashfs.FS) error, err error) {
 	var names []string
 	for _, dir := range []string{dataDir, dataDir + "/store", dataDir + "/store/wal"} {
 		ls, err := fs.List(dir)
@@ -508,7 +509,7 @@ func (w *world) rot(fs *vfs.MemFS, suffix string) (where string, again func(*vfs
 		}
 	}
 	if len(names) == 0 {
-		return "no file", func(*vfs.MemFS) error { return nil }, nil
+		return "no file", func(*crashfs.FS) error { return nil }, nil
 	}
 	name := names[w.rng.IntN(len(names))]
 	st, err := fs.Stat(name)
@@ -516,11 +517,11 @@ func (w *world) rot(fs *vfs.MemFS, suffix string) (where string, again func(*vfs
 		return "", nil, err
 	}
 	at, bit := w.rng.Int64N(st.Size()), byte(1)<<w.rng.IntN(8)
-	flip := func(fs *vfs.MemFS) error { return flipIn(fs, name, at, bit) }
+	flip := func(fs *crashfs.FS) error { return flipIn(fs, name, at, bit) }
 	return fmt.Sprintf("%s, byte %d of %d", name, at, st.Size()), flip, flip(fs)
 }
 
-func flipIn(fs *vfs.MemFS, name string, at int64, bit byte) error {
+func flipIn(fs *crashfs.FS, name string, at int64, bit byte) error {
 	f, err := fs.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -608,7 +609,7 @@ func drainOne(w *world) {
 // renew gives a machine that is off an empty disk: it joins as a new node.
 func (m *machine) renew(why string) {
 	w := m.w
-	m.mem, m.backup, m.last = vfs.NewCrashableMem(), nil, storage.Identity{}
+	m.mem, m.backup, m.last = crashfs.New(), nil, storage.Identity{}
 	if m.join = w.addresses(); m.expect == 1 {
 		m.expect = 0 // or it would be a cluster of one again, as it was told
 	}

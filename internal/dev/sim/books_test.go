@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"edged/internal/cluster/split"
+	"edged/internal/dev/crashfs"
 	"edged/internal/loss"
 	"edged/record"
 	"edged/transport/wire"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // The books are balanced at the end of every run. Each acknowledged record must be in one of these places:
@@ -102,7 +101,7 @@ func (w *world) destroyDisks(of []*machine, backups ...holding) {
 			c.commit(slices.Concat(slices.Collect(maps.Values(c.open))...)...)
 		}
 		off.destroyed = append(off.destroyed, h, aside)
-		m.mem = vfs.NewCrashableMem()
+		m.mem = crashfs.New()
 	}
 	w.books.rewound = true
 	w.books.writeOffs = append(w.books.writeOffs, off)

@@ -9,12 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/seeds"
 	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/wire"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // runCase runs a script of its own over a few seeds, one in the short run.
@@ -192,7 +191,7 @@ func TestRemoveNode_whileOneIsCutOffAndOthersLosePowerLosesNothing(t *testing.T)
 // Tables are damaged on two of five nodes: where the metadata is, or a partition, the replica is taken out of service, or
 // the node refuses. No node deletes what a damaged copy does not know of, and when the bits are right again all is there.
 func TestRot_twoOfFiveNodesDeleteNothing(t *testing.T) {
-	var again []func(*vfs.MemFS) error
+	var again []func(*crashfs.FS) error
 	runCase(t, 4, profile{nodes: []int{5}, steps: 1, pause: 4 * time.Second, actions: []action{{1, func(w *world) {
 		again = nil
 		for _, m := range w.machines[3:] {

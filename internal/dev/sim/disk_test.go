@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"edged/internal/dev/crashfs"
 )
 
 // disk is a machine's disk: a file system in memory that can lose what was not synced, and that
@@ -19,7 +21,7 @@ import (
 // for a lock stops virtual time.
 type disk struct {
 	vfs.FS // mem
-	mem    *vfs.MemFS
+	mem    *crashfs.FS
 	space  *space
 
 	mu struct {
@@ -33,26 +35,14 @@ type disk struct {
 	}
 	syncs int
 	logs  atomic.Int32 // that were begun: each bucket has one
-	// linking keeps CrashClone out of Link, in which MemFS locks twice for reading: it would hang.
-	linking sync.Mutex
-}
-
-func (d *disk) Link(oldname, newname string) error {
-	d.linking.Lock()
-	defer d.linking.Unlock()
-	return d.FS.Link(oldname, newname)
 }
 
 // image is what is on the disk when the power goes, with kept percent of what was not synced.
-func (m *machine) image(percent int, rng *rand.Rand) *vfs.MemFS {
-	if m.disk != nil {
-		m.disk.linking.Lock()
-		defer m.disk.linking.Unlock()
-	}
+func (m *machine) image(percent int, rng *rand.Rand) *crashfs.FS {
 	return m.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng})
 }
 
-func newDisk(mem *vfs.MemFS, seed uint64) *disk {
+func newDisk(mem *crashfs.FS, seed uint64) *disk {
 	d := &disk{FS: mem, mem: mem}
 	d.mu.rng, d.mu.ended = rand.New(rand.NewPCG(seed, 3)), make(chan struct{})
 	return d

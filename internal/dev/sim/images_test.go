@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/crashfs"
 	"edged/storage"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -81,7 +82,7 @@ func (r *scriptRun) shuffled() []*machine {
 }
 
 // putBack overwrites disks with their images.
-func (r *scriptRun) putBack(old []*machine, images []*vfs.MemFS) {
+func (r *scriptRun) putBack(old []*machine, images []*crashfs.FS) {
 	r.destroyDisks(old)
 	for i, m := range old {
 		m.mem = images[i].CrashClone(vfs.CrashCloneCfg{})
@@ -127,7 +128,7 @@ func (m *machine) writeBack() {
 }
 
 // takeImages copies disks that run, or that are stopped for it.
-func (r *scriptRun) takeImages(of []*machine) (images []*vfs.MemFS) {
+func (r *scriptRun) takeImages(of []*machine) (images []*crashfs.FS) {
 	for _, m := range of {
 		r.write(r.machines, 3, liveWithin)
 		switch r.rng.IntN(3) {

@@ -9,9 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/crashfs"
 	"edged/record"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // In the profile "no-lineage" some disks go back to images of a release that kept no lineage. They start apart from the
@@ -64,7 +63,7 @@ func TestNoLineage_recordsThatAnUnnoticedImageCutsAreSetAside(t *testing.T) {
 		time.Sleep(failOverWithin)
 		old := w.machines[:2]
 		healthy := w.machines[2:]
-		var images []*vfs.MemFS
+		var images []*crashfs.FS
 		for _, m := range old {
 			images = append(images, m.image(100, rand.New(rand.NewPCG(1, 1))))
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/internal/access/pairing"
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/memnet"
 	"edged/internal/env"
 
@@ -72,7 +73,7 @@ func pairDevices(w *world) {
 func pairDevice(w *world) {
 	alone := newWorld(w.t, w.rng.Uint64())
 	alone.net, alone.sockets, alone.story = w.net, w.sockets, w.story
-	d := &machine{w: alone, index: len(w.machines) + 1, mem: vfs.NewCrashableMem()}
+	d := &machine{w: alone, index: len(w.machines) + 1, mem: crashfs.New()}
 	d.name, d.host, alone.machines = fmt.Sprint("n", d.index), w.net.Host(d.addr()), []*machine{d}
 	var r pairing.Reply
 	const calmTries = 5 // the member may wait for an election

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/memnet"
 	"edged/node"
 	"edged/node/config"
@@ -22,8 +23,6 @@ import (
 	"edged/record"
 	"edged/storage"
 	"edged/transport/wire"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 const (
@@ -152,7 +151,7 @@ type machine struct {
 	addrs   int // addresses it had so far
 	host    *memnet.Host
 	ahead   atomic.Int64 // of the clock that all see
-	mem     *vfs.MemFS
+	mem     *crashfs.FS
 	disk    *disk
 	space   space
 	born    func(*disk) // makes the disk of the next run a bad one; nil for a good one
@@ -161,7 +160,7 @@ type machine struct {
 	clone   bool             // of another machine
 	of      *machine         // that one
 	last    storage.Identity // of the last run; zero if the disk is another one
-	backup  *vfs.MemFS       // what the disk was once
+	backup  *crashfs.FS      // what the disk was once
 	refused bool             // its node has stopped permanently
 	removed bool             // from the cluster; it never starts again
 	witness bool
@@ -174,7 +173,7 @@ type machine struct {
 }
 
 func (w *world) addMachine(expect int, join []string) *machine {
-	m := &machine{w: w, index: len(w.machines) + 1, mem: vfs.NewCrashableMem(), expect: expect, join: join}
+	m := &machine{w: w, index: len(w.machines) + 1, mem: crashfs.New(), expect: expect, join: join}
 	m.name = "n" + strconv.Itoa(m.index)
 	if w.mixed || w.pairNodes > 0 || w.txns != nil {
 		m.space.size = int64(40+w.rng.IntN(24)) << 20

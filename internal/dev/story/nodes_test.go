@@ -22,6 +22,7 @@ import (
 
 	native "edged/client"
 	"edged/gossip"
+	"edged/internal/dev/crashfs"
 	"edged/internal/dev/memnet"
 	"edged/internal/dev/testrun"
 	"edged/node"
@@ -73,7 +74,7 @@ func startCluster(t *testing.T, seed uint64, nodes int) *cluster {
 	c.net.SetLinks(memnet.Link{Delay: 100 * time.Microsecond, Jitter: time.Millisecond})
 	var addrs []string
 	for i := range nodes {
-		m := &machine{cluster: c, addr: fmt.Sprint("10.0.0.", i+1), disk: &disk{MemFS: vfs.NewCrashableMem()}}
+		m := &machine{cluster: c, addr: fmt.Sprint("10.0.0.", i+1), disk: &disk{FS: crashfs.New()}}
 		m.host, c.machines, addrs = c.net.Host(m.addr), append(c.machines, m), append(addrs, m.addr+":7400")
 	}
 	t.Cleanup(func() {
@@ -286,29 +287,21 @@ func (m *machine) fill(lasts time.Duration) error {
 
 // disk is a file system in memory that can be full.
 type disk struct {
-	*vfs.MemFS
-	full    atomic.Bool
-	linking sync.Mutex // MemFS.Link locks twice for reading, and would hang with a CrashClone in between
+	*crashfs.FS
+	full atomic.Bool
 }
 
 func (d *disk) clone(keptPercent int) *disk {
-	d.linking.Lock()
-	defer d.linking.Unlock()
-	return &disk{MemFS: d.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keptPercent, RNG: rand.New(rand.NewPCG(0, 0))})}
-}
-
-func (d *disk) Link(oldname, newname string) error {
-	d.linking.Lock()
-	defer d.linking.Unlock()
-	return d.MemFS.Link(oldname, newname)
+	cut := vfs.CrashCloneCfg{UnsyncedDataPercent: keptPercent, RNG: rand.New(rand.NewPCG(0, 0))}
+	return &disk{FS: d.CrashClone(cut)}
 }
 
 func (d *disk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	return d.wrap(d.MemFS.Create(name, category))
+	return d.wrap(d.FS.Create(name, category))
 }
 
 func (d *disk) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	return d.wrap(d.MemFS.ReuseForWrite(oldname, newname, category))
+	return d.wrap(d.FS.ReuseForWrite(oldname, newname, category))
 }
 
 func (d *disk) wrap(f vfs.File, err error) (vfs.File, error) {

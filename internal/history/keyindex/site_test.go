@@ -7,18 +7,17 @@ import (
 	"sort"
 	"testing"
 
+	"edged/internal/dev/crashfs"
 	"edged/internal/env"
 	"edged/internal/history/keys"
 	"edged/record"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // site is a node with one log in memory.
 type site struct {
 	t       *testing.T
 	random  *rand.Rand
-	disk    *vfs.MemFS
+	disk    *crashfs.FS
 	index   *Index
 	starts  uint64
 	room    Room
@@ -31,7 +30,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, seed uint64) *site {
-	s := &site{t: t, random: rand.New(rand.NewPCG(seed, 0)), disk: vfs.NewCrashableMem(), group: 7}
+	s := &site{t: t, random: rand.New(rand.NewPCG(seed, 0)), disk: crashfs.New(), group: 7}
 	s.restart()
 	return s
 }
