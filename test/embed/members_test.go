@@ -53,7 +53,8 @@ func expectNumbers(t *testing.T, e *node.Embedded, count int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	co, err := e.Client.NewConsumer(client.ConsumerConfig{Partitions: []client.Start{client.From("t", 0, wire.AtStart)}})
+	from := []client.Start{client.From("t", 0, wire.AtStart)}
+	co, err := e.Client.NewConsumer(client.ConsumerConfig{Partitions: from})
 	must(t, err)
 	for next := 0; next < count; {
 		messages, err := co.Poll(ctx)

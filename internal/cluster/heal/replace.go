@@ -213,7 +213,8 @@ func (c clusterState) whyNotReplaceable(held metadata.Held, damage error, served
 	case len(rest) == 1 && !served && c.staleMarks:
 		return "it is copied again by itself when the other replica has continued alone"
 	case len(rest) == 1 && !served:
-		return "of two replicas both are needed to replace one; move the data directory of this node away and remove the node from the cluster, the other replica has all that was acknowledged"
+		return "of two replicas both are needed to replace one; disable the service of this node, move its data " +
+			"directory away and remove the node from the cluster, the other replica has all that was acknowledged"
 	case live < quorum.Majority(voters) || c.leader == record.NoNode:
 		return "the other replicas have no majority without it; it is copied again by itself when they have"
 	}
