@@ -59,6 +59,7 @@ func (n *Node) countMQTTUpgrades(next http.Handler) http.Handler {
 		if refusals.IsMQTTUpgrade(r.Header) {
 			nc := r.Context().Value(connKey{}).(net.Conn)
 			n.ports.auth.TurnedAway(n.wrongPortRefusal(nc, "MQTT over WebSocket", httpPortUse))
+			w.Header().Set("Connection", "close")
 		}
 		next.ServeHTTP(w, r)
 	})
