@@ -596,6 +596,7 @@ func TestUsers_throughAProxy(t *testing.T) {
 			if err := c.CommitUncommittedOffsets(within(t)); err != nil {
 				t.Errorf("group g%d: %v", i, err)
 			}
+			c.Close() // A member that outlives the nodes rejoins under a mutex, which stops virtual time.
 		}
 		if _, err := kadm.NewClient(as("bob")).FetchOffsets(within(t), "hers"); !errors.Is(err, kerr.GroupAuthorizationFailed) {
 			t.Errorf("a group of ann's: %v", err)
