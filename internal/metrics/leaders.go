@@ -13,5 +13,5 @@ func (m *Metrics) registerLostLeaders() {
 }
 
 // StartedAfterCrash notes that this node's last run did not end cleanly. A counter could not show one crash after
-// another, because it begins anew in each run.
+// another, because a counter restarts at 0 in each run.
 func (m *Metrics) StartedAfterCrash() { m.crashedAt.Store(m.src.Started.Unix()) }

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	patience  = 90 * time.Second // It bounds the wait for what must happen.
+	maxWait   = 90 * time.Second // It bounds the wait for what must happen.
 	shortWait = 2 * time.Second  // It is the wait for what cannot succeed.
 )
 
 func eventually(t *testing.T, try func() error) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(maxWait)
 	for err := try(); err != nil; err = try() {
 		if time.Now().After(deadline) {
 			t.Fatal(err)
@@ -37,7 +37,7 @@ func receive[T any](t *testing.T, from <-chan T) (value T) {
 	t.Helper()
 	select {
 	case value = <-from:
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		t.Fatal("nothing has arrived")
 	}
 	return value
@@ -51,7 +51,7 @@ func produceNumber(ctx context.Context, p *client.Producer, number int) error {
 // expectNumbers checks that the topic begins with the numbers below count, once each and in order.
 func expectNumbers(t *testing.T, e *node.Embedded, count int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 	defer cancel()
 	from := []client.Start{client.From("t", 0, wire.AtStart)}
 	co, err := e.Client.NewConsumer(client.ConsumerConfig{Partitions: from})
@@ -106,7 +106,7 @@ func (c *trio) options(i int, noWait bool) node.EmbedOptions {
 
 func (c *trio) embed(t *testing.T, i int, noWait bool) *node.Embedded {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 	defer cancel()
 	e, err := node.Embed(ctx, c.options(i, noWait))
 	must(t, err)

@@ -117,7 +117,7 @@ var arrows = []arrow{
 		why: "it reads the directories of stopped nodes, for the node and for both commands"},
 	{pkg: "internal/data/place", may: []string{"internal/data/aside", "storage", "record"},
 		why: "it looks at directories before a node runs"},
-	{pkg: "internal/reopen", may: []string{"internal/progress"}, why: "it knows pauses, whoever makes the nodes"},
+	{pkg: "internal/reopen", may: []string{"internal/progress"}, why: "its caller makes the nodes"},
 	{pkg: "internal/standby", may: []string{"transport", "transport/wire", "record"}, tests: []string{"client"},
 		why: "it answers while there is no node"},
 	{pkg: "cmd/edged", may: []string{"internal/access/pairer", "internal/access/pairing", "internal/env",
