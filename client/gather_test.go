@@ -141,3 +141,19 @@ func TestPoll_partitionsTakeTurns(t *testing.T) {
 		}
 	})
 }
+
+func TestPart_copiesNoRecordOfACompressedBatch(t *testing.T) {
+	const records = 1000
+	first := repeatedBatch(record.Snappy, 1, []byte("21.5"))
+	second := repeatedBatch(record.Snappy, records, []byte("21.5"))
+	second.SetBase(first.NextOffset(), 0)
+	var p part
+	allocations := testing.AllocsPerRun(10, func() {
+		p = part{}
+		p.add(first)
+		p.add(second)
+	})
+	if len(p.messages) != 1+records || allocations > records/10 {
+		t.Fatalf("%d messages take %.0f allocations", len(p.messages), allocations)
+	}
+}

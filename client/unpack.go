@@ -63,7 +63,8 @@ func (p *part) addControl(batch record.Batch, withMarker bool) {
 // cannot be read.
 func (p *part) add(batch record.Batch) {
 	p.reserve(int(batch.Count()))
-	if !p.fitsWhole(batch) || !p.addWhole(batch) {
+	mayFitWhole := p.next <= batch.BaseOffset() && batch.Count() <= partRecords
+	if !mayFitWhole || !p.addWhole(batch) {
 		p.addByScan(batch)
 	}
 }
@@ -77,12 +78,12 @@ func (p *part) reserve(more int) {
 	}
 }
 
-// addWhole takes all records of a batch without a copy of their bytes. If a record cannot be read, addWhole takes no
-// record and returns false.
+// addWhole takes all records of a batch without a copy of their bytes. If a record cannot be read, or lies beyond the
+// bytes of one Poll, addWhole takes no record and returns false.
 func (p *part) addWhole(batch record.Batch) bool {
 	before := *p
 	for r, err := range batch.Records() {
-		if err != nil {
+		if err != nil || p.size >= record.MaxDecompressed {
 			clear(p.messages[len(before.messages):])
 			*p = before
 			return false
@@ -97,16 +98,6 @@ func (p *part) addRecord(r record.Record, epoch record.Epoch) {
 	p.messages = append(p.messages, Message{Topic: p.tp.Topic, Partition: p.tp.Partition, Epoch: epoch, Record: r})
 	p.size += recordSize(Record{Key: r.Key, Value: r.Value, Headers: r.Headers}) - recordCost
 	p.next = r.Offset + 1
-}
-
-// fitsWhole reports whether a batch can be decoded in one step within the bounds of one Poll. A compressed batch does
-// not declare its plain size, so only an empty part is sure to have the room.
-func (p *part) fitsWhole(batch record.Batch) bool {
-	if p.next > batch.BaseOffset() || batch.Count() > partRecords {
-		return false
-	}
-	bytesFit := batch.Codec() == record.None && p.size+int64(len(batch)) <= record.MaxDecompressed
-	return len(p.messages) == 0 || bytesFit
 }
 
 // addByScan copies the records of a batch one by one.
