@@ -46,6 +46,11 @@ func (q *call) serveGroups(frame []byte) kmsg.Response {
 		if !coordinatorMoved(resp) || time.Since(began) > leaderRetryTimeout {
 			return resp
 		}
+		// No coordinator can echo an overlong string, so neither this node nor the client should retry.
+		if hasOverlongString(q.req, frame) {
+			_ = q.conn.closeUnencodable("the relayed request " + kmsg.NameForKey(q.key))
+			return resp
+		}
 		select {
 		case <-time.After(leaderRetryPause):
 		case <-q.conn.ctx.Done():

@@ -140,6 +140,16 @@ func TestLongString_earlierResponsesAreSentAndLaterOnesAreNot(t *testing.T) {
 	c.gone()
 }
 
+func TestProxy_doesNotRetryARequestWithAnOverlongString(t *testing.T) {
+	b := start(t, func(c *Config) { c.Elsewhere = relayTo{} })
+	b.groups.err = record.ErrNotCoordinator
+	here, there := net.Pipe()
+	go b.server.ProxyHandler("")(there)
+	c := &client{t: t, nc: here}
+	c.write(stretched(&kmsg.HeartbeatRequest{Version: 4, Group: "g", MemberID: placeholder}, tooLong))
+	c.gone()
+}
+
 func TestAsk_closesTheConnectionOfAnUnencodableRequest(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer func() { _ = theirs.Close() }()
