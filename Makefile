@@ -17,7 +17,7 @@ COMMIT  ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 DATE    ?= $(shell TZ=UTC git show -s --date=format-local:%Y-%m-%dT%H:%M:%SZ --format=%cd HEAD 2>/dev/null || echo unknown)
 
 # The commits that count as released, oldest first. A copy of the tree that only installs may lack the list.
-released := $(shell awk '/^[0-9]/ { print $$2 }' $(wildcard internal/dev/released/list.txt) </dev/null)
+released := $(shell sed -n -E 's/^[0-9.]+[[:space:]]+([0-9a-f]+).*/\1/p' $(wildcard internal/dev/released/list.txt) </dev/null)
 
 # The newest patch release of the Go in go.mod. An older Go fetches this version, unless the user has set GOTOOLCHAIN.
 # A toolchain line in go.mod would make earlier patch releases fetch too, which fails without a network.
