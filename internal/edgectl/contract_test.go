@@ -125,6 +125,7 @@ func leaves(f func(path string, c *cli.Command)) {
 	walk("", newApp().Commands)
 }
 
+// edgectl runs a command in this process. A parallel test must not call it, because each run writes to cli.HelpFlag.
 func edgectl(t *testing.T, stdin, line string) (out, errOut string, code int) {
 	t.Helper()
 	var o, e bytes.Buffer

@@ -79,7 +79,6 @@ func moreThanAPipe() string { return strings.Repeat(strings.Repeat("x", 999)+"\n
 
 func TestProduce_endsWhenManyRecordsFailWhileItsInputIsOpen(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
-	t.Parallel()
 	p := startPiped(t, fakeWithTopic(t, "busy"), "produce busy --timeout 2s")
 	_, _ = io.WriteString(p.in, strings.Repeat("21.5\n", 50)) // The exit code tells of an early end.
 	p.wantEnd(t, exitUnreachable, "0 acknowledged", "edgectl: line ")
@@ -87,7 +86,6 @@ func TestProduce_endsWhenManyRecordsFailWhileItsInputIsOpen(t *testing.T) {
 
 func TestSignal_endsAProduceWhoseRecordsWait(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
-	t.Parallel()
 	p := startPiped(t, fakeWithTopic(t, "busy"), "produce busy --timeout 1h")
 	if _, err := io.WriteString(p.in, moreThanAPipe()); err != nil {
 		t.Error(err)
@@ -98,7 +96,6 @@ func TestSignal_endsAProduceWhoseRecordsWait(t *testing.T) {
 
 func TestSignal_endsACommandWhoseStdoutAndStderrAreFull(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
-	t.Parallel()
 	addr := fakeWithTopic(t, "t")
 	mustRun(t, strings.Repeat("x", 900_000), "produce t --node "+addr)
 	p := startPiped(t, addr, "consume t --follow 2>&1")
@@ -111,7 +108,6 @@ func TestSignal_endsACommandWhoseStdoutAndStderrAreFull(t *testing.T) {
 
 func TestSignal_endsACommandThatWaitsForItsInput(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
-	t.Parallel()
 	fifo := t.TempDir() + "/password"
 	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
 		t.Fatal(err)

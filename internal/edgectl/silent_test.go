@@ -77,7 +77,6 @@ func (b *troubledBroker) CommitGroup(context.Context, wire.CommitGroupRequest) e
 
 func TestListings_goOnWithoutASilentNode(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
-	t.Parallel()
 	const named = "node pi2 does not answer"
 	for name, test := range map[string]struct {
 		seemsAlive bool
@@ -93,7 +92,6 @@ func TestListings_goOnWithoutASilentNode(t *testing.T) {
 		"group list, frozen": {true, "group list", 0, "readers"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			b, at := serveTroubled(t)
 			mustRun(t, "", "topic create t --config upstream=x"+at)
 			mustRun(t, "v\n", "produce t"+at)
@@ -105,7 +103,6 @@ func TestListings_goOnWithoutASilentNode(t *testing.T) {
 
 func TestGroupList_namesASilentNodeThatMayHaveGroups(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
-	t.Parallel()
 	b, at := serveTroubled(t)
 	b.seemsAlive.Store(true)
 	mustRun(t, "", "topic create "+groupsTopic+at)
@@ -118,7 +115,6 @@ func TestGroupList_namesASilentNodeThatMayHaveGroups(t *testing.T) {
 
 func TestUpstream_countsThePartitionsThatAnswer(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
-	t.Parallel()
 	_, at := serveTroubled(t)
 	mustRun(t, "", "topic create lonely --config upstream=x"+at)
 	mustRun(t, "", "topic create t --config upstream=y"+at)
@@ -132,7 +128,6 @@ func TestUpstream_countsThePartitionsThatAnswer(t *testing.T) {
 
 func TestConsume_goesOnAfterACommitThatTimedOut(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
-	t.Parallel()
 	b, at := serveTroubled(t)
 	mustRun(t, "", "topic create t"+at)
 	mustRun(t, "before\n", "produce t"+at)
