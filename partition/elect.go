@@ -446,12 +446,20 @@ func (c *Core) rank(g *group) (rank int) {
 	return rank
 }
 
-// campaignsBefore defines the order in which voters campaign. A new group follows the assignment's preference. Later
-// elections use a hash, which spreads leadership.
+// campaignsBefore defines the order in which voters campaign. A new group follows the assignment's preference. In later
+// elections the preferred leader still comes first, so that after a power cut clients find their leaders where they
+// were. The other voters follow by a hash, which spreads the groups of a dead node.
 func (g *group) campaignsBefore(a, b record.ReplicaID) bool {
-	if g.raft.term == initialBase().Term && g.conf.target != nil {
-		if i, j := slices.Index(g.conf.target.Voters, a), slices.Index(g.conf.target.Voters, b); i >= 0 && j >= 0 {
+	if g.conf.target != nil {
+		i := slices.Index(g.conf.target.Voters, a)
+		j := slices.Index(g.conf.target.Voters, b)
+		isNew := g.raft.term == initialBase().Term
+		if isNew && i >= 0 && j >= 0 {
 			return i < j
+		}
+		const preferred = 0
+		if i == preferred || j == preferred {
+			return j != preferred
 		}
 	}
 	return groupHash(g.id, uint64(a.Node())) < groupHash(g.id, uint64(b.Node()))

@@ -217,6 +217,36 @@ func TestVote_withdrawalForAVoterThatCannotWinEnds(t *testing.T) {
 	})
 }
 
+// A client that waits for metadata from the missing node knows only the leaders from before the power cut.
+func TestVote_preferredLeadersLeadAgainAfterAPowerCut(t *testing.T) {
+	const groupCount, missing = 12, 2
+	eachSeed(t, 20, func(t *testing.T, seed uint64) {
+		s := newSim(t, seed, 3, func(s *sim) { s.faults.fifo = true })
+		var groups []record.GroupID
+		preferred := func(g record.GroupID) int { return int(g % 3) }
+		for g := record.GroupID(1); g <= groupCount; g++ {
+			voters := s.replicas(g, preferred(g), preferred(g+1), preferred(g+2))
+			s.assign(&Assignment{Group: g, Voters: voters, Initial: voters, MaxBatch: 1 << 20})
+			groups = append(groups, g)
+		}
+		s.await("all equal", 5*time.Second, s.settled(groups...))
+		s.crash(missing, true)
+		s.cutPower(0, 1)
+		s.await("all led", 5*time.Second, s.led(groups...))
+		heirs := map[int]bool{}
+		for _, g := range groups {
+			if preferred(g) == missing {
+				heirs[s.leader(g)] = true
+			} else if s.leader(g) != preferred(g) {
+				s.fail("group %d is led by node %d, not by node %d", g, s.leader(g), preferred(g))
+			}
+		}
+		if len(heirs) != 2 {
+			s.fail("the groups of the missing node have gone to the nodes %v", heirs)
+		}
+	})
+}
+
 // settledTrio returns three nodes with equal logs, on links that keep the order of frames, and their leader.
 func settledTrio(t *testing.T, seed uint64) (s *sim, leader int) {
 	s = newSim(t, seed, 3, func(s *sim) { s.faults.fifo = true })
