@@ -49,6 +49,7 @@ func (c *Core) setLeaderless(g *group, on bool) {
 		c.wakeGroup(g)
 	case !on:
 		g.election.campaignAt = -1
+		g.election.isFailover = true
 	}
 }
 
@@ -367,6 +368,7 @@ func (c *Core) campaignsDue() {
 	for i := len(c.lists.leaderless) - 1; i >= 0; i-- {
 		g := c.lists.leaderless[i]
 		if !c.mayCampaign(g) {
+			g.election.isFailover = g.election.isFailover && c.quorumLive(g)
 			g.election.campaignAt = -1
 			continue
 		}
@@ -446,9 +448,9 @@ func (c *Core) rank(g *group) (rank int) {
 	return rank
 }
 
-// campaignsBefore defines the order in which voters campaign. A new group follows the assignment's preference. In later
-// elections the preferred leader still comes first, so that after a power cut clients find their leaders where they
-// were. The other voters follow by a hash, which spreads the groups of a dead node.
+// campaignsBefore defines the order in which voters campaign. A new group follows the assignment's preference. Later
+// elections use a hash, which spreads leadership. After a power cut or an outage the preferred leader comes first, so
+// that clients find their leaders where they were. In a failover that node may be busy catching up.
 func (g *group) campaignsBefore(a, b record.ReplicaID) bool {
 	if g.conf.target != nil {
 		i := slices.Index(g.conf.target.Voters, a)
@@ -458,7 +460,8 @@ func (g *group) campaignsBefore(a, b record.ReplicaID) bool {
 			return i < j
 		}
 		const preferred = 0
-		if i == preferred || j == preferred {
+		hasPreferred := i == preferred || j == preferred
+		if hasPreferred && !g.election.isFailover {
 			return j != preferred
 		}
 	}

@@ -70,6 +70,9 @@ type election struct {
 	transferUntil  Time
 	reason         string // why the leader changes, for people
 
+	// isFailover is true if this replica has had a live majority since it last knew a leader. It is false after a start
+	// and after an outage, and then the preferred leader campaigns first.
+	isFailover bool
 	// cause is that of the last handover that this replica has begun or was asked to accept.
 	cause handoverCause
 	// handoverTerm is the term whose election is a handover. It is 0 again once that term's leader is published.

@@ -217,34 +217,67 @@ func TestVote_withdrawalForAVoterThatCannotWinEnds(t *testing.T) {
 	})
 }
 
-// A client that waits for metadata from the missing node knows only the leaders from before the power cut.
-func TestVote_preferredLeadersLeadAgainAfterAPowerCut(t *testing.T) {
-	const groupCount, missing = 12, 2
-	eachSeed(t, 20, func(t *testing.T, seed uint64) {
-		s := newSim(t, seed, 3, func(s *sim) { s.faults.fifo = true })
-		var groups []record.GroupID
-		preferred := func(g record.GroupID) int { return int(g % 3) }
-		for g := record.GroupID(1); g <= groupCount; g++ {
-			voters := s.replicas(g, preferred(g), preferred(g+1), preferred(g+2))
-			s.assign(&Assignment{Group: g, Voters: voters, Initial: voters, MaxBatch: 1 << 20})
-			groups = append(groups, g)
+// preferredNode returns the node that spreadTrio prefers for a group.
+func preferredNode(g record.GroupID) int { return int(g % 3) }
+
+// spreadTrio returns three nodes with equal logs, each of which is the preferred leader of four groups.
+func spreadTrio(t *testing.T, seed uint64) (s *sim, groups []record.GroupID) {
+	s = newSim(t, seed, 3, func(s *sim) { s.faults.fifo = true })
+	for g := record.GroupID(1); g <= 12; g++ {
+		voters := s.replicas(g, preferredNode(g), preferredNode(g+1), preferredNode(g+2))
+		s.assign(&Assignment{Group: g, Voters: voters, Initial: voters, MaxBatch: 1 << 20})
+		groups = append(groups, g)
+	}
+	s.await("all equal", 5*time.Second, s.settled(groups...))
+	return s, groups
+}
+
+// A client that waits for metadata from the missing node knows only the leaders from before the outage.
+func TestVote_preferredLeadersLeadAgainAfterAnOutage(t *testing.T) {
+	const missing = 2
+	for name, outage := range map[string]func(*sim){
+		"power cut": func(s *sim) { s.cutPower(0, 1) },
+		"no majority": func(s *sim) {
+			s.crash(1, true)
+			s.run(5 * time.Second)
+			s.boot(1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachSeed(t, 20, func(t *testing.T, seed uint64) {
+				s, groups := spreadTrio(t, seed)
+				s.crash(missing, true)
+				outage(s)
+				s.await("all led", 5*time.Second, s.led(groups...))
+				heirs := map[int]bool{}
+				for _, g := range groups {
+					if preferredNode(g) == missing {
+						heirs[s.leader(g)] = true
+					} else if s.leader(g) != preferredNode(g) {
+						s.fail("group %d is led by node %d, not by node %d", g, s.leader(g), preferredNode(g))
+					}
+				}
+				if len(heirs) != 2 {
+					s.fail("the groups of the missing node have gone to the nodes %v", heirs)
+				}
+			})
+		})
+	}
+}
+
+// A preferred leader that has just returned may be too busy for its turn, so a failover gives it no more first turns
+// than any other voter.
+func TestVote_aFailoverIgnoresThePreferredLeader(t *testing.T) {
+	s, groups := spreadTrio(t, 1)
+	s.crash(2, true)
+	s.run(time.Millisecond)
+	for _, id := range groups {
+		g := s.group(0, id)
+		byHash := groupHash(id, uint64(s.nodes[0].id)) < groupHash(id, uint64(s.nodes[1].id))
+		if g.campaignsBefore(s.replica(0, id), s.replica(1, id)) != byHash {
+			s.fail("the order of group %d is not that of the hash", id)
 		}
-		s.await("all equal", 5*time.Second, s.settled(groups...))
-		s.crash(missing, true)
-		s.cutPower(0, 1)
-		s.await("all led", 5*time.Second, s.led(groups...))
-		heirs := map[int]bool{}
-		for _, g := range groups {
-			if preferred(g) == missing {
-				heirs[s.leader(g)] = true
-			} else if s.leader(g) != preferred(g) {
-				s.fail("group %d is led by node %d, not by node %d", g, s.leader(g), preferred(g))
-			}
-		}
-		if len(heirs) != 2 {
-			s.fail("the groups of the missing node have gone to the nodes %v", heirs)
-		}
-	})
+	}
 }
 
 // settledTrio returns three nodes with equal logs, on links that keep the order of frames, and their leader.
