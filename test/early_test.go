@@ -329,7 +329,7 @@ func TestEarly_aNodeWithoutAClusterSaysWhy(t *testing.T) {
 	notInShort(t)
 	t.Parallel()
 	pi := newCluster(t, 3).nodes[0]
-	pi.start()
+	pi.startAlone()
 	const why = "not part of a cluster yet: waiting"
 	for _, command := range []string{"status", "doctor"} {
 		out, complaint, code := ctl{nodes: []*node{pi}}.run(t, command)

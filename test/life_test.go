@@ -21,7 +21,7 @@ import (
 func TestWaitingNode_saysWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, "lonely", "--bootstrap-expect", "3")
-	n.start()
+	n.startAlone()
 	if err := n.get("/livez", nil); err != nil {
 		t.Error(err)
 	}

@@ -123,6 +123,19 @@ func (n *node) start() {
 	n.awaitPorts()
 }
 
+// startAlone starts a node whose peers are missing, and waits until the node has counted its peers. The ports open a
+// moment before the first count.
+func (n *node) startAlone() {
+	n.t.Helper()
+	n.start()
+	eventually(n.t, n.name+" counts its peers", func() error {
+		if !strings.Contains(n.logText(), "waiting to form a cluster") {
+			return errors.New("the log has no count")
+		}
+		return nil
+	})
+}
+
 func (n *node) awaitPorts() {
 	n.t.Helper()
 	eventually(n.t, n.name+" opens its listeners", func() error {
