@@ -129,11 +129,15 @@ func (n *node) startAlone() {
 	n.t.Helper()
 	n.start()
 	eventually(n.t, n.name+" counts its peers", func() error {
-		if !strings.Contains(n.logText(), "waiting to form a cluster") {
-			return errors.New("the log has no count")
-		}
-		return nil
+		return lacks(n.logText(), "waiting to form a cluster")
 	})
+}
+
+func lacks(text, word string) error {
+	if !strings.Contains(text, word) {
+		return fmt.Errorf("%q lacks %q", text, word)
+	}
+	return nil
 }
 
 func (n *node) awaitPorts() {

@@ -177,13 +177,6 @@ func TestReady_waitsForNoOtherMachine(t *testing.T) {
 	eventually(t, "the member says why", func() error { return lacks(member.lastStatus(), "leader") })
 }
 
-func lacks(text, word string) error {
-	if !strings.Contains(text, word) {
-		return fmt.Errorf("%q lacks %q", text, word)
-	}
-	return nil
-}
-
 // fillDisk takes all bytes or all inodes of the file system of dir.
 func fillDisk(t *testing.T, dir string, bytesPerFile int) {
 	t.Helper()
