@@ -21,7 +21,7 @@ func largeWriteTime(bytes int64) Time { return Time(bytes) * (time.Second / larg
 
 // diskState is the health of this node's disk, as measured by the log writer's commits.
 type diskState struct {
-	took      Time // the duration of the last commit
+	took      Time // the duration of the last commit that has written something
 	slowUntil Time
 	pending   int  // saves handed over and not reported
 	since     Time // when the pending commit began
@@ -54,9 +54,13 @@ func (d *diskState) savesDone(now Time, saves []Save, took Time, t *Timing) {
 	if d.stalled {
 		d.stallCountsUntil = now + stallCountsFor
 	}
-	d.took = took
 	d.pending -= len(saves)
 	d.since, d.slow, d.stalled = now, false, false
+	hasWritten := slices.ContainsFunc(saves, func(s Save) bool { return !s.empty })
+	if !hasWritten { // Saves that only keep messages in order say nothing about the disk.
+		return
+	}
+	d.took = took
 	if d.slowUntil = 0; took > t.DiskSlow {
 		d.slowUntil = now + slowFor
 	}

@@ -242,7 +242,7 @@ func (c *Core) reconcile(g *group) {
 		case len(changes) > 0:
 			c.proposeConf(g, changes...)
 		case wait == 0:
-			c.handOver(g, t.Voters, causeLeaving)
+			c.leave(g, t.Voters)
 		}
 		return
 	}
@@ -283,7 +283,7 @@ func (c *Core) changeVoters(g *group, t *Assignment) (changes []*pb.ConfChangeSi
 			continue
 		}
 		pr, ok := g.progress(r)
-		if !ok || !c.live(r.Node()) || !g.caughtUp(pr) || c.staysOut(g, r) {
+		if !ok || !c.live(r.Node()) || !c.caughtUp(g, r, pr) || c.staysOut(g, r) {
 			return nil, r
 		}
 		changes = append(changes, change(pb.ConfChangeAddNode, r))
@@ -302,8 +302,22 @@ func (c *Core) changeVoters(g *group, t *Assignment) (changes []*pb.ConfChangeSi
 
 // caughtUp reports whether a learner may become a voter. A few entries can be a long copy, during which commits would
 // wait for the new voter. So it must also hold the latest configuration, and with it all records from before the move.
-func (g *group) caughtUp(pr tracker.Progress) bool {
-	return pr.State == tracker.StateReplicate && pr.Match+promoteWithin >= g.log.last && pr.Match >= g.log.confs[len(g.log.confs)-1].Index
+func (c *Core) caughtUp(g *group, r record.ReplicaID, pr tracker.Progress) bool {
+	hasConf := pr.Match >= g.log.confs[len(g.log.confs)-1].Index
+	isNear := pr.Match+promoteWithin >= g.log.last
+	return pr.State == tracker.StateReplicate && hasConf && (isNear || c.keepsUp(g, r, pr))
+}
+
+// syncsOfLag is how many of its syncs a replica is behind although it keeps up: an entry waits for the sync that is
+// under way and for its own sync, and may first wait for room among the messages in flight.
+const syncsOfLag = 4
+
+// keepsUp reports whether a replica is only as far behind as its disk explains. On a slow card that can be any number
+// of entries. The newest of the marks in insync.go tells where the log has ended a moment ago.
+func (c *Core) keepsUp(g *group, r record.ReplicaID, pr tracker.Progress) bool {
+	marks := &g.conf.sync
+	isRecent := marks.term == g.raft.term && c.now-marks.new.at <= syncsOfLag*c.session(r.Node()).syncTime
+	return isRecent && pr.Match >= marks.new.index
 }
 
 func change(t pb.ConfChangeType, r record.ReplicaID) *pb.ConfChangeSingle {

@@ -73,6 +73,7 @@ type session struct {
 	mismatch         digestMismatch
 	avoidsLeadership bool   // from the peer's last heartbeat
 	fullDisk         bool   // from the peer's last heartbeat
+	syncTime         Time   // from the peer's last append response; see synctimes.go
 	deadReason       string // why it was declared dead, for the log
 	unfit            unfitness
 	reach            reachComparison

@@ -79,25 +79,48 @@ func (c *Core) startTransfer(g *group, to record.ReplicaID, cause handoverCause)
 	if to.Node() == c.cfg.Node || g.damaged != nil || c.transferObstacle(g, to) != "" {
 		return false
 	}
+	c.beginTransfer(g, to, cause)
+	return true
+}
+
+// beginTransfer holds the group's new records back, until the voter has taken over or the time is up.
+func (c *Core) beginTransfer(g *group, to record.ReplicaID, cause handoverCause) {
 	g.election.cause = cause
 	g.election.reason = cause.text(c.cfg.Node, to.Node())
 	g.election.transferTo = to
-	g.election.transferUntil = c.now + c.transferTimeout()
+	g.election.transferUntil = c.now + c.transferTimeout(g)
 	c.wakeGroup(g)
 	c.markDirty(g, true)
-	return true
+}
+
+// leave hands over a group whose leader is to lose its vote. All successors may have slow disks, and then they avoid
+// leadership, and lag behind a busy log, for ever. So a successor with all committed entries is good enough: commits
+// wait for its disk already.
+func (c *Core) leave(g *group, successors []record.ReplicaID) {
+	if c.now < g.election.leavesAfter || c.handOver(g, successors, causeLeaving) {
+		return
+	}
+	for _, r := range successors {
+		pr, isMember := g.progress(r)
+		if !isMember || !c.live(r.Node()) {
+			continue
+		}
+		s := c.session(r.Node())
+		if pr.Match >= g.raft.commit && !s.hasResigned && !s.fullDisk {
+			c.beginTransfer(g, r, causeLeaving)
+			return
+		}
+	}
 }
 
 // syncsOfTransfer is how many syncs a transfer may wait for: two until the log is committed, and two until the target
 // has saved its own vote.
 const syncsOfTransfer = 4
 
-// transferTimeout returns how long a transfer may take, with the syncs estimated from the local disk. A leader that
-// gives up earlier takes records again while its successor campaigns. Their outcome is then unknown, and the successor
-// loses the election if a voter has got them.
-func (c *Core) transferTimeout() Time {
-	t := c.cfg.Timing
-	return t.Transfer + syncsOfTransfer*min(c.disk.took, t.DiskSlow)
+// transferTimeout returns how long a transfer may take. A leader that gives up earlier takes records again while its
+// successor campaigns. Their outcome is then unknown, and the successor loses the election if a voter has got them.
+func (c *Core) transferTimeout(g *group) Time {
+	return c.cfg.Timing.Transfer + syncsOfTransfer*c.slowestSync(g)
 }
 
 // triggerTransfer starts Raft's transfer once the whole log is committed, and so answered. Raft alone would start it as
@@ -120,6 +143,8 @@ func (c *Core) expireTransfer(g *group) {
 		return
 	}
 	g.election.transferTo, g.election.transferUntil, g.election.reason = 0, 0, ""
+	// Without this pause, a leader that must leave would hold records back for as long as its handovers fail.
+	g.election.leavesAfter = c.now + c.cfg.Timing.Transfer
 	c.guard(g, func() { g.raft.node.TransferLeader(uint64(g.replica)) }) // a transfer to itself aborts the transfer
 	c.markDirty(g, true)
 }
