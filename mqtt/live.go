@@ -63,7 +63,7 @@ func (c *conn) tryLive(p *mqttsession.Publish) (done bool, err error) {
 		c.liveWriter = &mqttsession.Publisher{Rank: c.publisher.Rank, By: c.publisher.By}
 	}
 	p.Writer, p.Live.Base = c.liveWriter, c.s.In.WrittenTo(p.Log)
-	done = c.s.Phase == mqttsession.Online
+	done = c.s.TakesLive()
 	overtakesOwn := c.s.In.Unacked > 0
 	if done && p.Retain && overtakesOwn {
 		srv.appender.supersedeRetained(&c.publisher, p)

@@ -433,25 +433,27 @@ func (s *Server) admit(nc net.Conn, who identity) *conn {
 
 // Close ends all connections, each after the acknowledgements that it owes. It waits up to closeTimeout until their
 // sessions and messages are stored and their wills published. The other nodes do the rest, or this one after its next
-// start.
+// start. A QoS 2 exchange that waits for a slow disk prolongs the wait; see awaitExchanges.
 func (s *Server) Close() {
 	h := s.hub
 	h.mu.Lock()
 	h.closing = true
 	h.mu.Unlock()
-	conns := h.connected()
-	for _, c := range conns {
-		c.stop(errStopping)
-	}
-	overdue := time.AfterFunc(lastAckTimeout, func() {
-		for _, c := range conns {
-			c.close(errStopping)
+	began := time.Now()
+	var owed []*conn
+	for _, c := range h.connected() {
+		if c.stop(errStopping) {
+			owed = append(owed, c)
 		}
-	})
-	defer overdue.Stop()
-	ctx, cancel := context.WithTimeout(s.ctx, closeTimeout)
-	defer cancel()
+	}
+	patience, endPatience := context.WithTimeout(s.ctx, lastAckTimeout)
+	defer endPatience()
 	s.flushOwn(StateTopic)
+	s.awaitExchanges(patience, owed, errStopping)
+
+	// The time that a slow disk has added to lastAckTimeout does not count.
+	ctx, cancel := context.WithTimeout(s.ctx, closeTimeout-min(time.Since(began), lastAckTimeout))
+	defer cancel()
 	_ = h.waitUntil(ctx, func() bool {
 		return len(h.conns)+len(h.departures.own)+len(h.sharedSubs) == 0 && s.janitor.idleLocked()
 	})

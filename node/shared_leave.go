@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"edged/internal/base/bind"
+	"edged/internal/mqtt/mqttmsg"
 	"edged/transport/kafka"
 )
 
@@ -27,7 +28,7 @@ const (
 // drainSharedClients is drainClients for the shared address alone, and includes MQTT. It ends a lease gracefully. The
 // holder then gives the closes their time to leave the machine.
 func (r *reach) drainSharedClients() {
-	r.shared.LeaveFor(shutdownTimeout + handoverTime)
+	r.shared.LeaveFor(mqttmsg.SlowStopTimeout + handoverTime) // MQTT's drain may outlast shutdownTimeout.
 	defer r.shared.LeaveFor(handoverTime)
 	ctx, cancel := context.WithTimeout(r.ctx, shutdownTimeout)
 	defer cancel()

@@ -16,4 +16,6 @@ const (
 	LateAfter = 10 * time.Second
 	// HangTimeout is how long writes to a partition may hang or fail before that is an outage. Cards pause for some seconds.
 	HangTimeout = 5 * time.Second
+	// SlowStopTimeout is how long a planned stop keeps a connection open whose QoS 2 exchange waits for a slow disk.
+	SlowStopTimeout = 10 * time.Second
 )

@@ -84,6 +84,11 @@ func (s *Session) MaySubscribe() bool {
 
 // OnPublish takes a PUBLISH. The conn has chosen the message's partition, and may have refused the message already.
 func (s *Session) OnPublish(p *Publish) {
+	// A stop may have begun while the conn prepared the message.
+	if s.drops(p.QoS, p.PacketID) {
+		s.finish(p)
+		return
+	}
 	if s.In.beginsExchange(p) {
 		s.countExchange()
 	}
