@@ -43,6 +43,8 @@ type base struct {
 	ident *storage.IdentityFile
 	view  *cluster.View
 	board board.Board
+	// lastStoreMetrics is nil until the store is about to close. A closed store no longer says what it has written.
+	lastStoreMetrics atomic.Pointer[storage.Metrics]
 
 	progress *progress.Monitor
 	problems problems
@@ -160,6 +162,9 @@ func (b *base) openAudit() { b.audit = audit.New(b.auditEvent) }
 func (b *base) openWear(store *storage.Store) {
 	b.board.Wear = board.OpenWear("/", b.stateDir(), b.cfg.CardBytes(), func() (int64, int64) {
 		m := store.Metrics()
+		if last := b.lastStoreMetrics.Load(); last != nil {
+			m = *last
+		}
 		return m.WALBytesWritten + m.DataBytesWritten + m.FlushBytesWritten + m.CompactBytesWritten, m.PayloadBytes
 	})
 	b.board.Wear.CountFlushes(func() int64 { return store.Metrics().Syncs })

@@ -586,10 +586,7 @@ func (n *Node) stop() error {
 	}
 	n.audit.Summarize(true)
 	n.board.Events.Add(board.EventStop, "stopped")
-	// An error here costs no records, and a node that stops cannot retry.
-	_ = errors.Join(n.retention.SaveArrivals(true), n.board.Clock.Save(true), n.retention.SaveTombstones(),
-		n.board.Wear.Save(true), n.progress.Losses().Save(true), n.board.Events.Save(true), n.stamps.Close())
-	err := n.store.Close()
+	err := n.closeData()
 	if n.pairer.Joining() {
 		return &ReopenError{errors.Join(pairer.ErrJoining, err)}
 	}
@@ -608,6 +605,33 @@ func (n *Node) stop() error {
 		n.log.Warn("stopped, but that could not be written down; the next start takes this for a stop that was cut off, and recovers", "err", inLine(err))
 	}
 	return nil
+}
+
+// closeData closes the store, and saves the small state files at the same time. Each file costs two syncs.
+//
+// A power cut may leave any of the files old and the others new, and the next start accepts each such mix:
+//
+//   - Each file is replaced atomically under its own name, and has its own owner, which loads it without the others.
+//   - A running node saves each file on its own schedule, so a power cut at any other time leaves such a mix too.
+//   - No file needs the store's last sync. Every acknowledged record was synced before, or belongs to a relaxed topic.
+//
+// The mark of a clean stop does vouch for the store, and lets the next process begin. So it follows closeData.
+func (n *Node) closeData() error {
+	n.lastStoreMetrics.Store(new(n.store.Metrics()))
+	var saves sync.WaitGroup
+	defer saves.Wait()
+	// An error of a save costs no records, and a node that stops cannot retry.
+	saves.Go(func() { _ = n.retention.SaveArrivals(true) })
+	saves.Go(func() { _ = n.retention.SaveTombstones() })
+	saves.Go(func() { _ = n.board.Clock.Save(true) })
+	saves.Go(func() { _ = n.board.Wear.Save(true) })
+	saves.Go(func() { _ = n.stamps.Close() })
+	saves.Go(func() { _ = n.ports.devices.Save() })
+	saves.Go(func() {
+		_ = n.progress.Losses().Save(true) // The ledger announces its last losses as events, so it comes first.
+		_ = n.board.Events.Save(true)
+	})
+	return n.store.Close()
 }
 
 // markClean records that this run ended in good order. On a full disk it uses the room of the reserve file.

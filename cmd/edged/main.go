@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"log/slog"
 	"os"
 	"os/signal"
 	"runtime"
@@ -144,6 +145,8 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 			sd.status(err.Error())
 			return err
 		}
+		// The note is written while the node opens its ports and writes addresses.json. Neither file names the other.
+		var noting sync.WaitGroup
 		n, err := node.New(cfg, node.Options{
 			Logger: log, Version: version, Built: built(), Status: disk.nodeStatus, Quiet: debug.FreeOSMemory,
 			Reopen: true, Reload: settings.onRequest, LoadConfig: loadConfig, Ready: disk.ready,
@@ -153,11 +156,10 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 				if err := crash.Capture(cfg.DataDir); err != nil {
 					log.Warn("a crash of edged will leave no report in data-dir", "err", err)
 				}
-				if err := service.Note(); err != nil {
-					log.Warn("edged will not notice if the disk of data-dir is missing at its next start", "err", err)
-				}
+				noting.Go(func() { notePlace(service, log) })
 			},
 		})
+		noting.Wait() // The note has to be on disk before the node takes a record or a user.
 		if err != nil {
 			return err
 		}
@@ -178,6 +180,13 @@ func serve(cfg config.Config, loadConfig func() (config.Config, error)) error {
 
 func serviceOf(cfg config.Config) place.Service {
 	return place.Of(os.Getenv("STATE_DIRECTORY"), cfg.DataDir)
+}
+
+// notePlace records where the service has its data. A failure does not keep the node from starting.
+func notePlace(service place.Service, log *slog.Logger) {
+	if err := service.Note(); err != nil {
+		log.Warn("edged will not notice if the disk of data-dir is missing at its next start", "err", err)
+	}
 }
 
 // checkPlace returns an error if a service lacks its data. While a disk is missing, the process ends with exitFailed

@@ -36,6 +36,9 @@ type Clock struct {
 	synced func() (bool, string) // reports whether the wall clock is synchronised, and why
 	dir    env.Dir
 
+	// saving is held during Save, and is taken before mu. Readers of the clock thus never wait for the disk.
+	saving sync.Mutex
+
 	mu         sync.Mutex
 	always     bool          // the clock counts as right whatever synced reports
 	floor      time.Time     // the build time: a correct clock shows no earlier time
@@ -229,13 +232,25 @@ func (c *Clock) Status() (trusted bool, text string) {
 // Save writes the time, if it is trusted. The next run distrusts a clock that shows an earlier one. Unless atOnce is
 // set it writes at most every 10 minutes.
 func (c *Clock) Save(atOnce bool) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.trusted || !atOnce && c.uptime-c.saved < clockSaveInterval {
+	c.saving.Lock()
+	defer c.saving.Unlock()
+	content, isDue := c.snapshot(atOnce)
+	if !isDue {
 		return nil
 	}
+	return clockFile.Save(c.dir, content)
+}
+
+// snapshot returns what Save writes, if a write is due.
+func (c *Clock) snapshot(atOnce bool) (content storedClock, isDue bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	isRecent := c.uptime-c.saved < clockSaveInterval
+	if !c.trusted || (isRecent && !atOnce) {
+		return storedClock{}, false
+	}
 	c.saved = c.uptime
-	return clockFile.Save(c.dir, storedClock{c.wall().UTC().Truncate(time.Second)})
+	return storedClock{c.wall().UTC().Truncate(time.Second)}, true
 }
 
 // timesyncFile exists once systemd-timesyncd has set the clock since the boot.

@@ -179,7 +179,7 @@ func (c *checkpoint) upgrade() {
 	}
 }
 
-// Run reads the logs and reports changes until ctx ends.
+// Run reads the logs and reports changes until ctx ends. Call Save afterwards.
 func (w *Watcher) Run(ctx context.Context) {
 	began := time.Now()
 	w.shareAtStart(ctx)
@@ -191,9 +191,13 @@ func (w *Watcher) Run(ctx context.Context) {
 		}) // The next round tries again. The node itself reports a missing leader or a failing disk.
 		w.share(ctx)
 	}
+}
+
+// Save writes what the Watcher has learnt since its last checkpoint. After an error the next start reads the logs.
+func (w *Watcher) Save() error {
 	w.turn <- struct{}{}
-	_ = w.save(true) // the next start reads the logs instead
-	<-w.turn
+	defer func() { <-w.turn }()
+	return w.save(true)
 }
 
 // awaitRound spends the time until the next round. It returns false if ctx ends first.
