@@ -414,17 +414,27 @@ func (n *Node) Addrs() Addrs {
 	}
 }
 
-// writeAddresses writes the real ports to addresses.json, for scripts.
+// writeAddresses writes the real ports to addresses.json, for scripts. The file is whole at any time, also after a
+// power cut. That cut ends the process which the file describes, so the rename needs no sync of the directory.
 func (n *Node) writeAddresses() error {
 	b, err := json.Marshal(n.Addrs())
 	if err != nil {
 		return err
 	}
 	path := filepath.Join(n.cfg.DataDir, "addresses.json")
-	if err := board.ReplaceFile(path, append(b, '\n')); err != nil {
+	draft, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
+	if err != nil {
 		return err
 	}
-	return os.Chmod(path, 0o644)
+	_, err = draft.Write(append(b, '\n'))
+	err = errors.Join(err, draft.Chmod(0o644), draft.Sync(), draft.Close())
+	if err == nil {
+		err = os.Rename(draft.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(draft.Name()) // The next start replaces a draft that stays.
+	}
+	return err
 }
 
 // identity returns what other nodes get to know of this one.
