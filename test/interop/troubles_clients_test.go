@@ -86,17 +86,21 @@ func (s *troubledSite) addMQTTMeter(library string, v mqttVariant) *meter {
 func (s *troubledSite) startScripts(library string, j testedClient, script string) {
 	j.argv = []string{j.argv[0], script}
 	for _, v := range mqttVariants() {
-		m := s.addMQTTMeter(library, v)
-		m.sender = j.run(s.t, s.knownAs(s.c.nodes[0]), m.prefix, v.version, v.session, v.qos)
-		m.receiver = m.sender
-		// Interpreters that start all at once would starve the nodes of the other troubles.
-		eventually(s.t, m.name+" connects", func() error {
-			if m.sender.timesSaid(connectedLine) == 0 {
-				return errors.New("no CONNACK has accepted the client")
-			}
-			return nil
-		})
+		s.connectScript(s.addMQTTMeter(library, v), j, v)
 	}
+}
+
+// connectScript runs the script of a meter, and waits for its connection. Interpreters that start all at once would
+// starve the nodes of the other troubles.
+func (s *troubledSite) connectScript(m *meter, j testedClient, v mqttVariant) {
+	m.sender = j.run(s.t, s.knownAs(s.c.nodes[0]), m.prefix, v.version, v.session, v.qos)
+	m.receiver = m.sender
+	eventually(s.t, m.name+" connects", func() error {
+		if m.sender.timesSaid(connectedLine) == 0 {
+			return errors.New("no CONNACK has accepted the client")
+		}
+		return nil
+	})
 }
 
 // runTool runs a program that has no driver. translate gets each line of its stdout and stderr, and may be nil.

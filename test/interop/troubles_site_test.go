@@ -41,6 +41,10 @@ type troubledSite struct {
 	cards   map[*node]*card.Card
 	meters  []*meter
 	trouble trouble
+	// backlogs are the meters that only send before a restart. takeReadings does not serve them.
+	backlogs []*meter
+	// backlogSent counts the readings of each of those meters.
+	backlogSent int
 	// hosts is the file with the names of the nodes, if they use DHCP.
 	hosts string
 	// taken counts the readings of each meter. It is the number of the next reading.
@@ -166,15 +170,25 @@ func (s *troubledSite) awaitMeters(writesHaveStopped bool) map[*meter]time.Durat
 	return waited
 }
 
-// restartEach restarts the nodes in turn, as an upgrade does.
+// restartEach restarts the nodes in turn, as an upgrade does. Their cards are worn, and each stop meets a backlog.
 func (s *troubledSite) restartEach() {
+	s.startBacklogMeters()
+	s.setFlush(wornFlush)
+	defer s.setFlush(card.SlowFlush)
 	for i, n := range s.c.nodes {
 		if i > 0 {
 			eventually(s.t, "the cluster is whole", s.c.whole)
 		}
+		s.sendBacklogs(i)
 		s.must(n.proc.Stop(waitTimeout))
 		n.launch(s.t)
 		n.awaitReady(s.t)
+	}
+}
+
+func (s *troubledSite) setFlush(d time.Duration) {
+	for _, c := range s.cards {
+		c.SetFlush(d)
 	}
 }
 

@@ -5,6 +5,7 @@ package interop
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
@@ -126,6 +127,7 @@ func (tr trouble) run(t *testing.T) {
 		prober.Go(s.reportForwarding)
 	}
 	waited := s.awaitMeters(tr.stopsWrites)
+	maps.Copy(waited, s.awaitBacklogs())
 	prober.Wait()
 	for _, n := range s.c.nodes {
 		n.awaitReady(t)
@@ -137,12 +139,13 @@ func (tr trouble) run(t *testing.T) {
 
 	// An answer that comes while the logs are read must not count.
 	answered := map[*meter]meterAnswers{}
-	for _, m := range s.meters {
+	meters := slices.Concat(s.meters, s.backlogs)
+	for _, m := range meters {
 		answered[m] = m.finalAnswers()
 	}
 	s.c.connect()
 	logs := map[string]storedTopic{}
-	for _, m := range s.meters {
+	for _, m := range meters {
 		if _, isRead := logs[m.topic]; !isRead {
 			logs[m.topic] = s.c.read(m.topic)
 		}

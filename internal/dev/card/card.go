@@ -159,6 +159,13 @@ func (c *Card) Lie(lies bool) {
 	c.o.Lies = lies
 }
 
+// SetFlush changes how long a flush takes.
+func (c *Card) SetFlush(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.o.Flush = d
+}
+
 // Stall makes the next flush take so much longer, as cards do that tidy up.
 func (c *Card) Stall(d time.Duration) {
 	c.mu.Lock()
