@@ -625,7 +625,7 @@ func (n *Node) stop() error {
 //   - A running node saves each file on its own schedule, so a power cut at any other time leaves such a mix too.
 //   - No file needs the store's last sync. Every acknowledged record was synced before, or belongs to a relaxed topic.
 //
-// The mark of a clean stop does vouch for the store, and lets the next process begin. So it follows closeData.
+// The mark of a clean stop does vouch for the store's last sync, so that mark follows closeData.
 func (n *Node) closeData() error {
 	n.lastStoreMetrics.Store(new(n.store.Metrics()))
 	var saves sync.WaitGroup
