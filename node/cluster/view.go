@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -124,68 +123,6 @@ func (v *View) LocateIn(t *metadata.Topic, number int32) (metadata.Location, *pa
 	return at, v.replica(at.Partition.Group), nil
 }
 
-// Leader returns the leader of a group and its epoch: from the replica on this node, else from gossip. The epoch does
-// not go back when that leader disconnects.
-func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
-	if part := v.replica(g); part != nil {
-		now := part.View()
-		if !v.overtaken.prefersGossip(g, now, v.AnnouncedEpoch) {
-			return now.Leader, now.Epoch
-		}
-	}
-	l, ok := v.gossip.Leader(g)
-	switch {
-	case !ok:
-		return record.NoNode, record.NoEpoch
-	case !v.connected(l.Leader):
-		return record.NoNode, l.Epoch
-	}
-	return l.Leader, l.Epoch
-}
-
-// HiddenLeader returns a leader that has taken a group over behind a cut link, and its epoch: the replica on this node
-// has missed that epoch, and other nodes still hear the leader. Leader does not name such a node, because this node
-// cannot forward to it. A client may reach it all the same.
-func (v *View) HiddenLeader(g record.GroupID) (gossip.Leader, bool) {
-	part := v.replica(g)
-	l, isAnnounced := v.gossip.Leader(g)
-	if part == nil || !isAnnounced || l.Epoch <= part.View().Epoch {
-		return gossip.Leader{}, false
-	}
-	return l, l.Leader != v.self && !v.connected(l.Leader) && v.Gossiped(l.Leader)
-}
-
-// IsHiddenLeader reports whether a node is the HiddenLeader of any partition.
-func (v *View) IsHiddenLeader(id record.NodeID) bool {
-	if !v.Gossiped(id) {
-		return false
-	}
-	for _, held := range v.Picture().ReplicasOn(v.self) {
-		if l, ok := v.HiddenLeader(held.Partition.Group); ok && l.Leader == id {
-			return true
-		}
-	}
-	return false
-}
-
-// AnnouncedEpoch returns the newest epoch of a group that gossip has, or NoEpoch.
-func (v *View) AnnouncedEpoch(g record.GroupID) record.Epoch {
-	if l, ok := v.gossip.Leader(g); ok {
-		return l.Epoch
-	}
-	return record.NoEpoch
-}
-
-// connected keeps clients from being sent to a node that is known to be away.
-func (v *View) connected(id record.NodeID) bool {
-	for _, s := range v.peers.Peers() {
-		if s.Node == id {
-			return s.Up
-		}
-	}
-	return false
-}
-
 // MetadataLeader returns the node that leads the metadata, NoNode if none is known.
 func (v *View) MetadataLeader() record.NodeID {
 	if h := v.host.Load(); h != nil {
@@ -193,36 +130,6 @@ func (v *View) MetadataLeader() record.NodeID {
 	}
 	return record.NoNode
 }
-
-// Redirect completes a NotLeaderError with the leader and its addresses. It never names an older epoch than Leader
-// does. It returns other errors as they are.
-func (v *View) Redirect(err error, g record.GroupID) error {
-	var nl *record.NotLeaderError
-	if !errors.As(err, &nl) {
-		return err
-	}
-	out := *nl
-	leader, epoch := v.Leader(g)
-	if leader == v.self { // This node has just refused the request, so the client must ask again.
-		leader = record.NoNode
-	}
-	// The error may be newer than the view, because the Core answers before it publishes.
-	errorIsCurrent := out.Epoch > epoch || (out.Epoch == epoch && out.Leader != record.NoNode)
-	if !errorIsCurrent {
-		out.Leader, out.Epoch = leader, epoch
-	}
-	if node := v.Picture().Node(out.Leader); node != nil {
-		out.Addr, out.KafkaAddr = node.NativeAddr, node.KafkaAddr
-	}
-	if out.Leader == record.NoNode {
-		return v.NoLeader(g)
-	}
-	v.redirects.Add(1)
-	return &out
-}
-
-// Redirects returns how many requests were sent on to a leader.
-func (v *View) Redirects() int64 { return v.redirects.Load() }
 
 // Await waits until the copy of the metadata satisfies ok, which may be called many times.
 func (v *View) Await(ctx context.Context, ok func(*metadata.Picture) bool) error {
