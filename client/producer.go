@@ -122,7 +122,7 @@ type Producer struct {
 	buffer   *semaphore.Weighted
 	flushing atomic.Int32 // Flush calls under way: nothing lingers
 	stopped  atomic.Bool  // a record has failed, with StopAtError
-	// unreported has the failures of records without a callback, until Close reports them.
+	// unreported has the failures of records without a callback, until Close or Client.Shutdown reports them.
 	unreported unreported
 
 	// mu may be held when a sender's is taken, never the other way round.
@@ -281,7 +281,8 @@ func (p *Producer) lastFailure(of *record.TopicPartition) string {
 
 // Close gives up what has not been answered, with ErrClosed, and waits for the last
 // callback. Flush first. Its error counts the records without a callback that it has given up, with ErrClosed, and
-// those that have failed earlier, with the first of their errors. It may be called again, and then returns nil.
+// those that have failed earlier, with the first of their errors. It leaves out the records that Client.Shutdown has
+// reported. It may be called again, and then returns nil.
 func (p *Producer) Close() error {
 	p.refuseRecords()
 	p.cancel()
@@ -289,7 +290,8 @@ func (p *Producer) Close() error {
 	p.c.mu.Lock()
 	defer p.c.mu.Unlock()
 	delete(p.c.mu.producers, p)
-	return p.unreported.take()
+	lost := p.unreported.take()
+	return lost.closeError()
 }
 
 // refuseRecords makes later records fail with ErrClosed. The buffered records are still sent.

@@ -503,10 +503,10 @@ func (s *sender) deliver() {
 		if f.err != nil && (isUnknown(f.err) || s.p.c.topicID(s.tp.Topic) == "") {
 			s.orphaned.Store(true)
 		}
-		if f.err != nil {
-			s.p.c.losses.add(f.count(), fmt.Errorf("%v: %w", s.tp, f.err))
-		}
 		if f.forward != nil {
+			if f.err != nil {
+				s.p.c.losses.addIfBegun(f.count(), fmt.Errorf("%v: %w", s.tp, f.err))
+			}
 			f.forward.complete(s.tp, f.ack, f.err)
 			s.p.count(-max(len(f.parts), 1))
 			continue
@@ -523,17 +523,27 @@ func (s *sender) deliver() {
 			if f.err == nil && f.ack.BaseOffset >= 0 {
 				ack.Offset = f.ack.BaseOffset + record.Offset(i)
 			}
-			if r.done != nil {
-				r.done(ack)
-			} else if ack.Err != nil {
-				s.p.unreported.add(ack.Err)
-			}
+			s.report(ack, r.done)
 		}
 		if f.err != nil {
 			s.p.failed()
 		}
 		s.p.count(-len(f.records))
 	}
+}
+
+// report gives the answer for a record to its callback, which may be nil, and counts the record if it is lost.
+func (s *sender) report(ack Ack, done func(Ack)) {
+	if done == nil {
+		if ack.Err != nil {
+			s.p.unreported.add(1, ack.Err)
+		}
+		return
+	}
+	if ack.Err != nil {
+		s.p.c.losses.addIfBegun(1, ack.Err)
+	}
+	done(ack)
 }
 
 // wait sleeps until there is something to do.

@@ -40,8 +40,8 @@ func TestShutdown_sendsWhatItCanAndCountsTheRest(t *testing.T) {
 		if err := p.Produce(t.Context(), Record{Topic: "up"}, nil); !errors.Is(err, ErrClosed) {
 			t.Errorf("a record during Shutdown: %v", err)
 		}
-		if err := <-result; err == nil || !strings.HasPrefix(err.Error(), "3 of the buffered records") {
-			t.Errorf("with one failed and two dropped records: %v", err)
+		if err := <-result; err == nil || !strings.HasPrefix(err.Error(), "4 of the buffered records") {
+			t.Errorf("with two failed and two dropped records: %v", err)
 		}
 		if got := len(c.partition("up", 0).values()); got != 2 {
 			t.Errorf("%d of 2 records are stored", got)
@@ -63,12 +63,44 @@ func TestShutdown_waitsOnlyForBufferedRecords(t *testing.T) {
 		_ = clients["closed"].Close()
 		for name, cl := range clients {
 			began := time.Now()
-			if err := cl.Shutdown(t.Context()); err != nil || time.Since(began) > time.Second {
+			err := cl.Shutdown(t.Context())
+			hasDropped := name == "closed" // Client.Close has told nobody of the record.
+			isRight := (err == nil && !hasDropped) || (errors.Is(err, ErrClosed) && hasDropped)
+			if !isRight || time.Since(began) > time.Second {
 				t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}
 			if _, err := cl.Metadata(t.Context(), nil); !errors.Is(err, ErrClosed) {
 				t.Errorf("%s: a later request: %v", name, err)
 			}
+		}
+	})
+}
+
+func TestShutdown_reportsEachUntoldRecordOnce(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.addTopic("down", 1)
+		c.partition("down", 0).move(-1)
+		cl := c.client()
+		failEarly := func(callbacks ...func(Ack)) *Producer {
+			p := bufferRecords(t, cl, ProducerConfig{DeliveryTimeout: time.Second}, "down", callbacks...)
+			if err := p.Flush(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			return p
+		}
+		if err := failEarly(nil).Close(); err == nil {
+			t.Error("the producer's Close has not reported its record")
+		}
+		failEarly(func(Ack) {})
+		untold := failEarly(nil, nil)
+		dropping := bufferRecords(t, cl, ProducerConfig{}, "down", nil)
+
+		err := cl.Shutdown(ctxFor(t, time.Second))
+		if !errors.Is(err, ErrClosed) || !strings.HasPrefix(err.Error(), "3 of the buffered records") {
+			t.Errorf("with two untold failures and a dropped record: %v", err)
+		}
+		if err := errors.Join(cl.Shutdown(t.Context()), untold.Close(), dropping.Close()); err != nil {
+			t.Errorf("reported again: %v", err)
 		}
 	})
 }

@@ -164,21 +164,23 @@ func (e *Embedded) Err() error {
 }
 
 // Close gives the producers of Client up to 5 s for their buffered records. Then it closes Client, stops the node,
-// waits for its goroutines and removes a temporary directory. The error counts the records that were dropped, and has
-// the cause if the node had failed and not recovered. Close may be called again.
+// waits for its goroutines and removes a temporary directory. The error counts the records that were dropped, and the
+// records without a callback that had failed earlier, unless the Close of their producer has reported them. It also has
+// the cause if the node had failed and not recovered. Close may be called again, and then reports no record again.
 func (e *Embedded) Close() error {
+	var lostRecords error
 	e.closing.Do(func() {
 		if e.Client != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), closeFlushTimeout)
 			defer cancel()
-			e.closeErr = e.Client.Shutdown(ctx)
+			lostRecords = e.Client.Shutdown(ctx)
 		}
 		if e.runner != nil {
-			e.closeErr = errors.Join(e.closeErr, e.runner.close())
+			e.closeErr = e.runner.close()
 		}
 		if e.temporary != "" {
 			e.closeErr = errors.Join(e.closeErr, os.RemoveAll(e.temporary))
 		}
 	})
-	return e.closeErr
+	return errors.Join(lostRecords, e.closeErr)
 }

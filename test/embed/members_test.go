@@ -205,3 +205,15 @@ func TestEmbed_closeReportsTheRecordsThatItDrops(t *testing.T) {
 		t.Errorf("Close: %v", err)
 	}
 }
+
+func TestEmbed_closeReportsAnEarlierFailureOnce(t *testing.T) {
+	e := start(t, node.EmbedOptions{})
+	createTopic(t, e)
+	p := e.Client.NewProducer(client.ProducerConfig{DeliveryTimeout: time.Nanosecond})
+	must(t, p.Produce(t.Context(), client.Record{Topic: "t"}, nil))
+	must(t, p.Flush(t.Context()))
+	if err := e.Close(); err == nil || !strings.HasPrefix(err.Error(), "1 of the buffered records") {
+		t.Errorf("Close: %v", err)
+	}
+	must(t, errors.Join(e.Close(), p.Close()))
+}
