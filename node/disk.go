@@ -27,9 +27,7 @@ func (n *Node) onStorage(e storage.Event) {
 		}
 		n.warnEvent(board.EventSlow, text)
 	case storage.EventDiskFull:
-		if n.board.Disk.SetFull(true) {
-			n.eventLog().Nameless().Warn(board.EventDisk, text)
-		}
+		n.board.Disk.ReportFull(true, func() { n.eventLog().Nameless().Warn(board.EventDisk, text) })
 		n.janitor.wake()
 	case storage.EventCorruption:
 		n.reportCorruption(e)

@@ -64,9 +64,13 @@ func (d *disk) endSync(s *syncTime) {
 }
 
 // checkSlowSyncs reports the syncs that have become slow.
+//
+// Invariant: the beginning of a slow sync is reported before its end. So the report is made under the lock that endSync
+// takes first. A node that heard of the end first would take its disk for stalled.
 func (d *disk) checkSlowSyncs() {
 	d.syncs.mu.Lock()
-	now, newlySlow := time.Now(), 0
+	defer d.syncs.mu.Unlock()
+	now := time.Now()
 	for _, s := range d.syncs.all {
 		next := slowSyncPoll
 		switch {
@@ -76,12 +80,8 @@ func (d *disk) checkSlowSyncs() {
 			next = min(next, slowSync-s.took)
 		case !s.slow:
 			s.slow = true
-			newlySlow++
+			d.event(Event{Kind: EventSlowDisk, Text: fmt.Sprintf("a sync of the log takes longer than %v", slowSync)})
 		}
 		d.syncs.alarm.By(now.Add(next))
-	}
-	d.syncs.mu.Unlock()
-	for range newlySlow {
-		d.event(Event{Kind: EventSlowDisk, Text: fmt.Sprintf("a sync of the log takes longer than %v", slowSync)})
 	}
 }

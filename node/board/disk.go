@@ -3,6 +3,7 @@ package board
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,33 +12,62 @@ import (
 
 // Disk is what the store last reported about its disk.
 type Disk struct {
-	full      atomic.Bool
-	slowSince atomic.Pointer[time.Time] // nil while no sync of the log takes long
+	// changing is held while full changes and the change is announced, so that the last event says what holds.
+	changing sync.Mutex
+	full     atomic.Bool
+
+	// slowSince has the beginnings of the slow syncs that are in progress, oldest first. The syncs of a log and of a
+	// data file may overlap. slowMu guards slowSince.
+	slowMu    sync.Mutex
+	slowSince []time.Time
 	slowSyncs atomic.Int64
 }
 
 // SetFull notes whether the disk is full, and reports whether that has changed.
-func (d *Disk) SetFull(full bool) (changed bool) { return d.full.Swap(full) != full }
+func (d *Disk) SetFull(full bool) (changed bool) {
+	d.ReportFull(full, func() { changed = true })
+	return changed
+}
+
+// ReportFull notes whether the disk is full, and calls announce if that has changed. The announcements have the order
+// of the changes. announce must not block, nor call ReportFull or SetFull.
+func (d *Disk) ReportFull(full bool, announce func()) {
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	if d.full.Swap(full) != full {
+		announce()
+	}
+}
 
 // Full reports whether the disk is full.
 func (d *Disk) Full() bool { return d.full.Load() }
 
 // SyncSlow notes that a slow sync of the log is in progress.
 func (d *Disk) SyncSlow() {
-	now := time.Now()
-	d.slowSince.Store(&now)
+	d.slowMu.Lock()
+	defer d.slowMu.Unlock()
+	d.slowSince = append(d.slowSince, time.Now())
 	d.slowSyncs.Add(1)
 }
 
-// SyncDone notes that a slow sync has ended.
-func (d *Disk) SyncDone() { d.slowSince.Store(nil) }
+// SyncDone notes that a slow sync has ended. The store does not say which sync, so the oldest counts as ended, and
+// Stalled never overstates.
+func (d *Disk) SyncDone() {
+	d.slowMu.Lock()
+	defer d.slowMu.Unlock()
+	if len(d.slowSince) > 0 {
+		d.slowSince = d.slowSince[1:]
+	}
+}
 
 // Stalled returns for how long the disk has not answered.
 func (d *Disk) Stalled() time.Duration {
-	if since := d.slowSince.Load(); since != nil {
-		return time.Since(*since)
+	d.slowMu.Lock()
+	defer d.slowMu.Unlock()
+	if len(d.slowSince) == 0 {
+		return 0
 	}
-	return 0
+	return time.Since(d.slowSince[0])
 }
 
 // SlowSyncs returns how many syncs of the log took long.

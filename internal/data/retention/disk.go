@@ -60,10 +60,7 @@ func (m *Manager) Room() bool {
 	// A running pass of the compactor may borrow from MinFree, because the pass returns that space when it ends.
 	mustStayFree := max(MinFree-m.compactor.written.Load(), TightFree+lastFree)
 	hasRoom := m.store.Room(mustStayFree)
-	changed := m.board.Disk.SetFull(!hasRoom)
-	if changed {
-		m.announceRoom(hasRoom)
-	}
+	m.reportRoom(hasRoom)
 
 	fillsFast := hasRoom && m.pace.due(m.freeSpace()-MinFree)
 	cramped := m.compactor.checkSpace()
@@ -75,17 +72,19 @@ func (m *Manager) Room() bool {
 	return hasRoom
 }
 
-// announceRoom tells the owner that the disk has become full, or has room again.
-func (m *Manager) announceRoom(hasRoom bool) {
-	if hasRoom {
-		const text = "the disk has room again: records are taken"
-		m.board.Events.AddAbout(board.EventDisk, text, subject.None())
-		m.log.Info(text)
-		return
+// reportRoom records on the board whether the disk has room, and tells the owner of a change.
+func (m *Manager) reportRoom(hasRoom bool) {
+	text := "the disk has room again: records are taken"
+	log := m.log.Info
+	if !hasRoom {
+		// FullText asks the store, so it runs before ReportFull: a write of the store may be waiting to report too.
+		text = m.FullText() + "; leadership goes to others that have room"
+		log = m.log.Warn
 	}
-	text := m.FullText() + "; leadership goes to others that have room"
-	m.board.Events.AddAbout(board.EventDisk, text, subject.None())
-	m.log.Warn(text)
+	m.board.Disk.ReportFull(!hasRoom, func() {
+		m.board.Events.AddAbout(board.EventDisk, text, subject.None())
+		log(text)
+	})
 }
 
 // FullText says why no records are taken while the disk is full.
