@@ -108,6 +108,10 @@ type Host struct {
 	stopped  bool    // the final iteration has run
 	events   []Event // a buffer for stepInbox; empty between iterations
 
+	// roomLock is held during LookForRoom. Otherwise "full" could reach the Core after a later "room", and no further
+	// look would correct that.
+	roomLock storage.Turn
+
 	timer  alarm.Alarm // wakes the core goroutine by Core.NextWake; it may fire early
 	inbox  inbox
 	saves  saveQueue
@@ -157,6 +161,7 @@ func NewHost(cfg HostConfig) *Host {
 	h.inbox.wake = make(chan struct{}, 1)
 	h.inbox.drained = sync.NewCond(&h.inbox.Mutex)
 	h.coreLock, h.writer.Turn = storage.NewTurn(), storage.NewTurn()
+	h.roomLock = storage.NewTurn()
 	h.timer.Ring = func() { signal(h.inbox.wake) }
 	h.saves.wake = make(chan struct{}, 1)
 	h.writer.timer = time.NewTimer(time.Hour)
@@ -353,6 +358,8 @@ func (h *Host) LookForRoom() {
 	if h.cfg.Room == nil {
 		return
 	}
+	h.roomLock.Lock()
+	defer h.roomLock.Unlock()
 	full := !h.cfg.Room()
 	if was := h.full.Swap(full); full || was {
 		h.post(DiskRoom{Full: full, Tight: full && (h.cfg.Tight == nil || h.cfg.Tight())})
