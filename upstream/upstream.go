@@ -101,7 +101,7 @@ type Config struct {
 	// SetAside stores records that can never be forwarded, and returns when they are durable. Without records it only
 	// checks that it could. If it is nil, a refused record stalls its partition.
 	SetAside func(ctx context.Context, source, cause string, records []record.Record) error
-	// Tell records an event for the operator. ok marks a recovery.
+	// Tell records an event for the operator. ok marks a recovery. Tell must not call the Forwarder.
 	Tell   func(text string, ok bool)
 	Logger *slog.Logger
 	// Progress gets the reports of the partitions that cannot be forwarded. It may be nil.
@@ -246,11 +246,12 @@ func (f *Forwarder) Close() {
 }
 
 // reportLink records one event when the upstream cluster becomes unreachable, and one when it is back (empty text).
+// Every worker calls reportLink and reportFault. Both tell under the lock, so that the last event says what holds.
 func (f *Forwarder) reportLink(text string) {
 	f.mu.Lock()
+	defer f.mu.Unlock()
 	was := f.unreachable
 	f.unreachable = text != ""
-	f.mu.Unlock()
 	switch {
 	case was == (text != ""):
 	case was:
@@ -264,6 +265,7 @@ func (f *Forwarder) reportLink(text string) {
 // for each distinct fault, and one when the last has recovered.
 func (f *Forwarder) reportFault(w *worker, text string) {
 	f.mu.Lock()
+	defer f.mu.Unlock()
 	was := w.fault
 	w.fault = text
 	others, same := false, false
@@ -272,7 +274,6 @@ func (f *Forwarder) reportFault(w *worker, text string) {
 			others, same = true, same || o.fault == text
 		}
 	}
-	f.mu.Unlock()
 	switch {
 	case text == was || same:
 	case text != "":
