@@ -143,6 +143,11 @@ func (n *Node) describeDevice() wire.DeviceStatus {
 	}
 	d.LastBackupRun = n.backups.LastRun()
 	d.CardFlushesPerDay = f.CardFlushesPerDay
+	if took := n.syncs.Recent(); len(took) > 0 {
+		d.RecentSyncs = int32(len(took))
+		d.SyncMedianMicros = took[len(took)/2].Microseconds()
+		d.SyncSlowestMicros = slices.Max(took).Microseconds()
+	}
 	d.ClockTrusted, d.Clock = n.board.Clock.Status()
 	if used := board.ResidentMemory(); used > 0 && n.opts.FS == nil { // simulated nodes share one process
 		d.MemoryUsed = used

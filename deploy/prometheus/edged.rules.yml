@@ -49,7 +49,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} sees {{ $value }} partitions that take no records: too many of their nodes are away"
+          summary: "{{ $labels.instance }} sees {{ $value }} partitions that take no records: too many of their nodes are away, or an election does not end"
       - alert: EdgedUnderReplicated
         expr: edged_under_replicated > 0
         for: 10m

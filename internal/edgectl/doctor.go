@@ -442,6 +442,7 @@ func (v *nodeView) checkDevice(f *findings, where string) {
 	default:
 		f.add("disk", where, verdictOK, bytesText(v.desc.DiskFree)+" of "+bytesText(d.DiskTotal)+" free", "")
 	}
+	v.checkSyncTime(f, where)
 	verdict = verdictOK
 	if d.WearDays >= 0 && d.WearDays < 365 {
 		verdict = verdictWarning

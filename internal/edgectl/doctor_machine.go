@@ -284,7 +284,7 @@ func checkSync(f *findings, dir string) {
 	half, worst := took[len(took)/2], took[len(took)-1]
 	text := fmt.Sprintf("a synced write of 4 KiB takes %v, the slowest of %d took %v", half.Round(10*time.Microsecond), len(took), worst.Round(10*time.Microsecond))
 	switch {
-	case worst >= time.Second || half >= 100*time.Millisecond:
+	case worst >= time.Second || half >= tooSlowSync:
 		f.add("fsync", here, verdictFailure, text, "use an SSD, or a card of class A1 or better: this one is too slow")
 	case worst >= 100*time.Millisecond || half >= 10*time.Millisecond:
 		f.add("fsync", here, verdictWarning, text, "nothing has to be done; an SSD or a better card acknowledges faster")

@@ -123,6 +123,7 @@ func (b Native) Status(context.Context) (wire.Status, error) {
 		Cluster: p.Name(), ClusterID: p.ClusterID().String(), Nodes: int32(len(p.NodesSorted())), MetadataLeader: srv.View.MetadataLeader(),
 		Pair: srv.Pair(),
 	}
+	s.MetadataElecting = s.MetadataLeader == record.NoNode && srv.metadataHasMajority(up)
 	for _, node := range p.NodesSorted() {
 		if up[node.ID] {
 			s.NodesAlive++
@@ -144,11 +145,31 @@ func (b Native) Status(context.Context) (wire.Status, error) {
 			default:
 				s.Partitions++
 				s.Leaderless += boolToInt(leaderless)
+				s.Electing += boolToInt(leaderless && srv.getsLeader(p, part, up))
 				s.UnderReplicated += boolToInt(under)
 			}
 		}
 	}
 	return s, nil
+}
+
+// metadataHasMajority reports whether a majority of the metadata's voters is connected.
+func (srv *Server) metadataHasMajority(up map[record.NodeID]bool) bool {
+	return quorum.Among(srv.View.Voters(record.MetadataGroup), up)
+}
+
+// getsLeader reports whether enough replicas of a partition are connected to get a leader without a command. It does
+// not know whether a replica on another node is damaged.
+func (srv *Server) getsLeader(p *metadata.Picture, part *metadata.Partition, up map[record.NodeID]bool) bool {
+	if part.Marked() {
+		return up[part.Mark.Winner.Node()]
+	}
+	if quorum.Among(srv.View.Voters(part.Group), up) {
+		return true
+	}
+	// One of two replicas continues alone, once the metadata has marked the other replica as stale.
+	mayBeMarked := func(r record.ReplicaID) bool { return !up[r.Node()] && otherMayWin(p, part, r, up) }
+	return srv.metadataHasMajority(up) && slices.ContainsFunc(part.Replicas, mayBeMarked)
 }
 
 func boolToInt(b bool) int32 {

@@ -98,7 +98,8 @@ func (srv *Server) partitionsNeeding(p *metadata.Picture, id record.NodeID) (cou
 				others++
 			}
 		}
-		if slices.Contains(voters, id) && others < quorum.Majority(len(voters)) && !otherMayWin(p, held, up) {
+		isNeeded := slices.Contains(voters, id) && others < quorum.Majority(len(voters))
+		if isNeeded && !otherMayWin(p, held.Partition, held.Replica, up) {
 			if count++; first == "" || strings.HasPrefix(first, "__") {
 				first = fmt.Sprintf("%s/%d", held.Topic.Name, held.Number)
 			}
@@ -107,10 +108,10 @@ func (srv *Server) partitionsNeeding(p *metadata.Picture, id record.NodeID) (cou
 	return count, first
 }
 
-// otherMayWin reports whether a replica on a connected node can continue alone without this one.
-func otherMayWin(p *metadata.Picture, held metadata.Held, up map[record.NodeID]bool) bool {
-	return p.Enabled(record.StaleMarks) && slices.ContainsFunc(held.Partition.Replicas, func(r record.ReplicaID) bool {
-		return up[r.Node()] && held.Partition.MayWin(r, held.Replica)
+// otherMayWin reports whether a replica on a connected node can continue alone without a lost replica.
+func otherMayWin(p *metadata.Picture, part *metadata.Partition, lost record.ReplicaID, up map[record.NodeID]bool) bool {
+	return p.Enabled(record.StaleMarks) && slices.ContainsFunc(part.Replicas, func(r record.ReplicaID) bool {
+		return up[r.Node()] && part.MayWin(r, lost)
 	})
 }
 

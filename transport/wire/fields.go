@@ -231,6 +231,8 @@ func (m *Status) walk(w *walker) {
 	num(w, &m.Internal)
 	num(w, &m.InternalUnwell)
 	w.nested(&m.Pair)
+	num(w, &m.Electing)
+	w.boolean(&m.MetadataElecting)
 }
 
 func (m *RemoveNodeRequest) walk(w *walker) {
@@ -370,6 +372,9 @@ func (m *DeviceStatus) walk(w *walker) {
 	num(w, &m.RetentionPercent)
 	num(w, &m.LastBackupRun)
 	num(w, &m.CardFlushesPerDay)
+	num(w, &m.RecentSyncs)
+	num(w, &m.SyncMedianMicros)
+	num(w, &m.SyncSlowestMicros)
 }
 
 func (m *PeerStatus) walk(w *walker) {

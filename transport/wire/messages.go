@@ -377,6 +377,10 @@ type Status struct {
 	Internal       int32 `json:"internal"`
 	InternalUnwell int32 `json:"internal_unwell"`
 	Pair           Pair  `json:"pair,omitzero"`
+	// Electing counts those of the Leaderless partitions that have enough connected replicas to get a leader without a
+	// command. MetadataElecting says the same of a metadata without a leader. An older node sends neither.
+	Electing         int32 `json:"electing,omitempty"`
+	MetadataElecting bool  `json:"metadata_electing,omitempty"`
 }
 
 // RemoveNodeRequest removes a node from the cluster permanently. A repeated request continues the removal.
@@ -535,6 +539,10 @@ type DeviceStatus struct {
 	LastBackupRun int64 `json:"last_backup_run_ms,omitempty"`
 	// CardFlushesPerDay counts the flushes of the last day, if the data is on an SD card and the node has run for a day.
 	CardFlushesPerDay int64 `json:"card_flushes_per_day,omitempty"`
+	// RecentSyncs counts the latest syncs of the log, whose median and longest duration follow. An older node sends 0.
+	RecentSyncs       int32 `json:"recent_syncs,omitempty"`
+	SyncMedianMicros  int64 `json:"sync_median_us,omitempty"`
+	SyncSlowestMicros int64 `json:"sync_slowest_us,omitempty"`
 }
 
 // PeerStatus is how one node sees another.

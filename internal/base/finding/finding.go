@@ -66,3 +66,7 @@ func Lines(all []Finding) []string {
 	}
 	return lines
 }
+
+// DamagedMetadata begins the text of the Damage finding about a node's replica of the metadata. Package judge tells
+// that finding from other damage by these words, also if an older node sends it, so they stay.
+const DamagedMetadata = "the copy of the metadata here is damaged"

@@ -43,7 +43,7 @@ var remedies = map[Code]string{
 	"history": "Start all nodes. If the finding stays, see [old " +
 		"cards](repair.md#copied-or-restored-card).",
 	"internal_unwell": "Start the nodes that are away.",
-	"leaderless": "Start the nodes that are away. If they are gone, " +
+	"leaderless": "Start the nodes that are away, and wait for the election. If most replicas are gone, " +
 		"[recover](operate.md#the-majority-is-lost).",
 	"leaders_flap": "Check its card or cable. The finding ends after 15 quiet minutes.",
 	"link_flaps":   "Check its cable or Wi-Fi.",
@@ -55,7 +55,7 @@ var remedies = map[Code]string{
 	"network": "Check [the ports](operate.md#ports) and the firewall. On Wi-Fi, switch power saving " +
 		"off.",
 	"no_effect": "[Correct the setting](security.md#see-the-lock), and run `sudo edged reload`.",
-	"no_metadata_leader": "Start a majority of the nodes. If they are gone, " +
+	"no_metadata_leader": "Start a majority of the nodes, and wait for the election. If most nodes are gone, " +
 		"[recover](operate.md#the-majority-is-lost).",
 	"node_away":     "Check its power and its network. If it is gone, [remove it](operate.md#a-node-is-lost).",
 	"node_cut_off":  "Check the network between the two nodes.",

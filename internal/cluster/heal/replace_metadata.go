@@ -151,7 +151,7 @@ func (h *Healer) MetadataFindings(v *partition.View) []finding.Finding {
 	if v.Role != partition.RoleDamaged {
 		return nil
 	}
-	what := fmt.Sprintf("the copy of the metadata here is damaged and out of service: %v", events.InLine(v.Err))
+	what := fmt.Sprintf("%s and out of service: %v", finding.DamagedMetadata, events.InLine(v.Err))
 	const byItself = "it is copied again from the other nodes by itself when they have a leader"
 	return []finding.Finding{damaged(what, cmp.Or(h.whyMetadataNotReplaceable(v), byItself))}
 }

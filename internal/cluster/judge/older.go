@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"slices"
 	"strings"
 
 	"edged/internal/base/finding"
@@ -26,6 +27,13 @@ func ownFindings(d wire.NodeDescription) []finding.Finding {
 		all = append(all, f)
 	}
 	return all
+}
+
+// hasDamagedMetadata reports whether a node's replica of the metadata is out of service. Only a text says so.
+func hasDamagedMetadata(d wire.NodeDescription) bool {
+	return slices.ContainsFunc(ownFindings(d), func(f finding.Finding) bool {
+		return strings.HasPrefix(f.What, finding.DamagedMetadata)
+	})
 }
 
 // causeOf returns why a probe has failed, or "" if that is not known. It reads the text only if the node sent no cause.

@@ -23,7 +23,7 @@ func (c *cluster) leaderless() []finding.Finding {
 	if len(c.nodesThatAre(away)) == 0 && len(c.nodesThatAre(cutOff)) > 0 {
 		what = c.ofPartitions(n, "has", "have") + " no leader that the answering node reaches."
 	}
-	return one(finding.Leaderless, record.NoNode, finding.Failure, what, c.leaderAdvice())
+	return one(finding.Leaderless, record.NoNode, finding.Failure, what, c.leaderAdvice(c.partitionsOnlyWait()))
 }
 
 func (c *cluster) metadataLeader() []finding.Finding {
@@ -31,29 +31,39 @@ func (c *cluster) metadataLeader() []finding.Finding {
 		return nil
 	}
 	const what = "The cluster's metadata has no leader: nobody can create or change topics."
-	return one(finding.NoMetadataLeader, record.NoNode, finding.Failure, what, c.leaderAdvice())
+	return one(finding.NoMetadataLeader, record.NoNode, finding.Failure, what, c.leaderAdvice(c.metadataOnlyWaits()))
 }
 
 // pairHasAdvice reports whether the text about a pair of nodes says what to do.
 func (c *cluster) pairHasAdvice() bool { return c.Status.Pair.Text != "" && !c.Status.Pair.Well }
 
+// causeIsKnown reports whether another finding says why a node is not connected.
+func (c *cluster) causeIsKnown() bool { return len(c.explained) > 0 || len(c.nodesThatAre(cutOff)) > 0 }
+
+// waitAdvice returns the next step while no node is away, or "" if the finding about the cause has that step.
+func (c *cluster) waitAdvice() string {
+	if c.causeIsKnown() {
+		return ""
+	}
+	return "Wait a moment; if it stays so, run: edgectl doctor"
+}
+
 // leaderAdvice returns the next step for a missing leader, or "" if the finding about its cause has that step. A
-// recovery gives up records, so it is advised only while no other finding offers a way.
-func (c *cluster) leaderAdvice() string {
+// recovery gives up records, so it is advised only while neither an election nor another finding offers a way.
+func (c *cluster) leaderAdvice(onlyWaitsForElection bool) string {
 	var names []string
 	for _, n := range c.nodesThatAre(away) {
 		names = append(names, c.names.Of(n.ID))
 	}
-	causeIsKnown := len(c.explained) > 0 || len(c.nodesThatAre(cutOff)) > 0
-	switch {
-	case len(names) == 0 && causeIsKnown:
-		return ""
-	case len(names) == 0:
-		return "Wait a moment; if it stays so, run: edgectl doctor"
+	if len(names) == 0 {
+		return c.waitAdvice()
 	}
 	check := "Check that " + strings.Join(names, " or ") + " is running and reachable."
-	if causeIsKnown || c.pairHasAdvice() {
+	switch {
+	case c.causeIsKnown() || c.pairHasAdvice():
 		return check
+	case onlyWaitsForElection:
+		return check + " The other nodes are enough for an election, which takes longer on slow cards. " + c.waitAdvice()
 	}
 	return check + " After a permanent loss, see: edgectl node recover --dry-run"
 }
@@ -84,7 +94,7 @@ func (c *cluster) replication(nodesAreWell bool) (all []finding.Finding) {
 	if n := int(st.InternalUnwell); n > 0 && !causeIsKnown {
 		what := units.Count(n, "internal partition") + " " + verb(n, "has", "have") +
 			" no leader or too few replicas in sync."
-		all = append(all, one(finding.InternalUnwell, record.NoNode, finding.Warning, what, c.leaderAdvice())...)
+		all = append(all, one(finding.InternalUnwell, record.NoNode, finding.Warning, what, c.waitAdvice())...)
 	}
 	return all
 }

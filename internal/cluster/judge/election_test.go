@@ -1,0 +1,69 @@
+package judge
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"edged/internal/base/finding"
+	"edged/record"
+	"edged/transport/wire"
+)
+
+func TestCluster_advisesWaitingForAnElection(t *testing.T) {
+	st := wire.Status{Partitions: 12, Leaderless: 7, Electing: 7, MetadataLeader: 1}
+	wantSentences(t, threeNodes(st, wire.NodeDescription{}, wire.NodeDescription{}),
+		"7 of 12 partitions have no leader and cannot be read or written. Check that pi3 is running and reachable. "+
+			"The other nodes are enough for an election, which takes longer on slow cards. "+
+			"Wait a moment; if it stays so, run: edgectl doctor",
+		"pi3 has been away for less than a minute.")
+}
+
+func TestCluster_advisesARecoveryOnlyWhereNoElectionHelps(t *testing.T) {
+	electing := wire.Status{Partitions: 3, Leaderless: 2, Electing: 2, MetadataElecting: true}
+	oneIsLost, metadataIsLost := electing, electing
+	oneIsLost.Electing = 1
+	metadataIsLost.MetadataElecting = false
+	damagedIn := func(number int32) wire.NodeDescription {
+		replica := wire.NodePartition{Topic: "t", Partition: number, Role: damagedRole}
+		return wire.NodeDescription{Partitions: []wire.NodePartition{replica}}
+	}
+	damage := failure(finding.Damage, finding.DamagedMetadata+" and out of service")
+	failed := failure(finding.StorageFailed, "storage failed")
+	repaired := failure(finding.Damage, "t/0 has lost the records at offsets 3 to 5")
+	partitions, metadata := []finding.Code{finding.Leaderless}, []finding.Code{finding.NoMetadataLeader}
+	both := slices.Concat(partitions, metadata)
+
+	for name, tt := range map[string]struct {
+		status wire.Status
+		second wire.NodeDescription
+		want   []finding.Code
+	}{
+		"elections":              {status: electing},
+		"a slow card":            {electing, wire.NodeDescription{Device: wire.DeviceStatus{DiskStalledMs: 500}}, nil},
+		"a lost partition":       {status: oneIsLost, want: partitions},
+		"a lost metadata":        {status: metadataIsLost, want: metadata},
+		"an older node answers":  {status: wire.Status{Partitions: 3, Leaderless: 2}, want: both},
+		"a damaged voter":        {electing, damagedIn(0), partitions},
+		"damage beside a leader": {electing, damagedIn(1), nil},
+		"damaged metadata":       {electing, wire.NodeDescription{Findings: damage}, metadata},
+		"an old repair":          {electing, wire.NodeDescription{Findings: repaired}, nil},
+		"failed storage":         {electing, wire.NodeDescription{Findings: failed}, both},
+	} {
+		tt.status.MetadataLeader = record.NoNode
+		facts := threeNodes(tt.status, wire.NodeDescription{}, tt.second)
+		facts.Answers[2] = Answer{Description: tt.second}
+		facts.Metadata.Topics = []wire.Topic{{Name: "t", Partitions: []wire.Partition{
+			{Partition: 0, Leader: record.NoNode}, {Partition: 1, Leader: 1}, {Partition: 2, Leader: record.NoNode},
+		}}}
+		var got []finding.Code
+		for _, f := range Cluster(facts) {
+			if strings.Contains(f.Line(), "node recover") {
+				got = append(got, f.Code)
+			}
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: a recovery is advised for %v, want %v", name, got, tt.want)
+		}
+	}
+}
