@@ -14,7 +14,7 @@ import (
 // confProposed stands for the index of a configuration change until Raft has given it one.
 const confProposed = ^uint64(0)
 
-// promoteWithin is how many entries a learner may be behind to become a voter.
+// promoteWithin is how many committed entries a learner may lack to become a voter.
 const promoteWithin = 64
 
 // configure applies a group's assignment. It creates the local replica if that is assigned and absent. It never removes
@@ -304,7 +304,7 @@ func (c *Core) changeVoters(g *group, t *Assignment) (changes []*pb.ConfChangeSi
 // wait for the new voter. So it must also hold the latest configuration, and with it all records from before the move.
 func (c *Core) caughtUp(g *group, r record.ReplicaID, pr tracker.Progress) bool {
 	hasConf := pr.Match >= g.log.confs[len(g.log.confs)-1].Index
-	isNear := pr.Match+promoteWithin >= g.log.last
+	isNear := pr.Match+promoteWithin >= g.raft.commit // Behind slow voters, the log may end far beyond its commits.
 	return pr.State == tracker.StateReplicate && hasConf && (isNear || c.keepsUp(g, r, pr))
 }
 

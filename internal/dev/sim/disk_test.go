@@ -23,6 +23,7 @@ type disk struct {
 	vfs.FS // mem
 	mem    *crashfs.FS
 	space  *space
+	steady time.Duration // each sync takes at least this long, also after heal; see cards_test.go
 
 	mu struct {
 		sync.Mutex
@@ -104,9 +105,9 @@ func (d *disk) write() error {
 func (d *disk) sync() error {
 	d.mu.Lock()
 	d.syncs++
-	var wait time.Duration
+	wait := d.steady
 	if d.mu.slow > 0 {
-		wait = time.Duration(d.mu.rng.Int64N(int64(d.mu.slow)))
+		wait = max(wait, time.Duration(d.mu.rng.Int64N(int64(d.mu.slow))))
 	}
 	stuck, ended := d.mu.stuck, d.mu.ended
 	var err error

@@ -80,6 +80,7 @@ var profiles = []profile{
 	{name: "restore-queues", script: runRestoreQueues},
 	{name: "swarm", script: runSwarm},
 	{name: "proxy", script: runProxy},
+	{name: "cards", script: runCards},
 }
 
 // grownTo is the most machines that a run gets.
@@ -132,6 +133,7 @@ func (w *world) drawConditions() {
 	w.link = link
 	w.small, w.quiet = w.chance(2), w.chance(3)
 	w.diskPace = []time.Duration{0, time.Millisecond, 20 * time.Millisecond}[w.rng.IntN(3)]
+	w.drawCards()
 }
 
 // chance is one in n.

@@ -63,6 +63,9 @@ type world struct {
 	devices    *devices      // nil where the profile has none
 	txns       *transactions // likewise
 
+	// cardOf returns the steady sync time of a machine's card. It is nil if the cards are alike.
+	cardOf func(*machine) time.Duration
+
 	// pausesReads is true if a paused process reads nothing even before its host is frozen; see proxyRun.pause.
 	pausesReads bool
 
@@ -263,6 +266,10 @@ func (m *machine) start() error {
 	m.disk = newDisk(m.mem, w.seed<<8|uint64(m.boots))
 	m.disk.space = &m.space
 	m.disk.setSlow(w.diskPace)
+	if w.cardOf != nil {
+		m.disk.steady = w.cardOf(m)
+		w.story.tell(m.name, "has a card with syncs of %v", m.disk.steady)
+	}
 	if m.born != nil {
 		m.born(m.disk)
 	}
@@ -347,6 +354,11 @@ func (w *world) limits() partition.Limits {
 	l := partition.DefaultLimits()
 	if w.small {
 		l.CheckpointEntries, l.EntryCache, l.MachineLog, l.Message, l.Inflight = 20, 8<<10, 8, 4<<10, 32<<10
+	}
+	// A follower takes Limits.Inflight in two of its syncs. On a slow card, the small limit carries less than the
+	// producers send, and the follower would rightly never be in sync.
+	if w.cardOf != nil {
+		l.Inflight = partition.DefaultLimits().Inflight
 	}
 	return l
 }
