@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"edged/internal/access/requester"
@@ -57,7 +58,7 @@ func (n *Node) propose(ctx context.Context, cmd metadata.Command) (ids metadata.
 	if err != nil {
 		return ids, err
 	}
-	return n.proposeBytes(ctx, data, true)
+	return n.proposeBytes(ctx, data)
 }
 
 // encodeRequested encodes a command with the user who has asked for it, if there is such a user.
@@ -88,7 +89,7 @@ func emptiesCleanup(cmd metadata.Command) bool {
 	return set && policy == ""
 }
 
-func (n *Node) proposeBytes(ctx context.Context, data []byte, forward bool) (ids metadata.ProducerIDBlock, err error) {
+func (n *Node) proposeBytes(ctx context.Context, data []byte) (ids metadata.ProducerIDBlock, err error) {
 	var last error = record.ErrNotReady
 	began := time.Now()
 	for {
@@ -100,10 +101,8 @@ func (n *Node) proposeBytes(ctx context.Context, data []byte, forward bool) (ids
 			switch {
 			case v.Role == partition.RoleLeader:
 				ids, last = proposeLocal(ctx, h, data)
-			case v.Leader != record.NoNode && forward:
-				ids, last = n.proposeRemote(ctx, v.Leader, data)
 			case v.Leader != record.NoNode:
-				return ids, &record.NotLeaderError{Leader: v.Leader, Epoch: v.Epoch}
+				ids, last = n.proposeRemote(ctx, v.Leader, data)
 			default:
 				last = n.view.NoLeader(record.MetadataGroup)
 				if time.Since(began) > noQuorumTimeout && !n.view.MayElect(record.MetadataGroup) {
@@ -144,13 +143,14 @@ func proposeLocal(ctx context.Context, h *partition.Host, data []byte) (ids meta
 	}
 }
 
+// proposeRemote sends a command to the metadata's leader once, and waits for the commit as long as that node leads.
 func (n *Node) proposeRemote(ctx context.Context, leader record.NodeID, data []byte) (ids metadata.ProducerIDBlock, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := rpc.While(ctx, func() bool { return n.view.MetadataLeader() == leader })
 	defer cancel()
 	defer n.forwarded.Add(data)()
 	a, err := callPropose.Send(ctx, n.peers, leader, data)
 	if err != nil {
-		if errors.Is(err, context.DeadlineExceeded) {
+		if isEndOfWait(err) {
 			err = record.ErrTimeout
 		}
 		return ids, err
@@ -158,11 +158,19 @@ func (n *Node) proposeRemote(ctx context.Context, leader record.NodeID, data []b
 	return metadata.ProducerIDBlock{First: a.First, Count: a.Count}, nil
 }
 
-// handlePropose proposes a command for another node. It does not pass the command on: if the leader has changed, the
-// other node learns that too.
+// isEndOfWait reports whether a forwarded proposal has failed only because one of the two nodes has stopped waiting. A
+// leader of release 0.10 or older does so after callTimeout, and sends the text of its context's error without a code.
+func isEndOfWait(err error) bool {
+	return errors.Is(err, context.Canceled) || strings.HasSuffix(err.Error(), context.DeadlineExceeded.Error())
+}
+
+// handlePropose proposes a command for another node, and waits for the commit. It makes one attempt and does not pass
+// the command on, because only the other node knows whether the command is still wanted after a change of leader.
 func (n *Node) handlePropose(ctx context.Context, from peer.Identity, data rpc.Raw) (proposeAnswer, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
+	h := n.view.Host()
+	if h == nil {
+		return proposeAnswer{}, record.ErrNotReady
+	}
 	if witness.Calls(ctx) {
 		cmd, err := metadata.Decode(data)
 		if err == nil {
@@ -175,14 +183,18 @@ func (n *Node) handlePropose(ctx context.Context, from peer.Identity, data rpc.R
 	if err := n.confirmAwaited(ctx, from.Node, data); err != nil {
 		return proposeAnswer{}, err
 	}
-	ids, err := n.proposeBytes(ctx, data, false)
+	ids, err := proposeLocal(ctx, h, data)
 	return proposeAnswer{Index: n.view.Applied(), First: ids.First, Count: ids.Count}, err
 }
 
 // confirmAwaited asks a node whether it still waits for a proposal. One that a link or a freeze has held back beyond its
 // timeout could undo a newer change.
 func (n *Node) confirmAwaited(ctx context.Context, from record.NodeID, data []byte) error {
-	if awaited, err := callAwaited.Send(ctx, n.peers, from, late.DigestOf(data)); awaited || errors.Is(err, record.ErrUnsupported) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	awaited, err := callAwaited.Send(ctx, n.peers, from, late.DigestOf(data))
+	isConfirmed := awaited || errors.Is(err, record.ErrUnsupported)
+	if isConfirmed && ctx.Err() == nil { // A freeze of this process may have outdated the answer.
 		return nil
 	}
 	return fmt.Errorf("%s has not confirmed its proposal: %w", n.view.NodeText(from), record.ErrTimeout)
