@@ -129,8 +129,11 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, info metadata
 			return joinAnswer{}, err
 		}
 	}
-	if _, err := n.propose(ctx, cmd); err != nil {
-		return joinAnswer{}, err
+	// On slow disks the registration outlasts the request, and the next request finds it here.
+	if known := p.Node(info.ID); known == nil || known.NodeInfo != info {
+		if _, err := n.propose(ctx, cmd); err != nil {
+			return joinAnswer{}, err
+		}
 	}
 	w := joinAnswer{Cluster: *c}
 	var witnesses []record.NodeID
