@@ -14,7 +14,7 @@ import (
 // This file opens and ends transactions at the leaders of partitions, from any node.
 
 const (
-	// stepTimeout bounds one attempt.
+	// stepTimeout bounds one attempt. A partition recognizes the next attempt, which waits for the same entry.
 	stepTimeout = 2 * time.Second
 	// stepRetry is the pause between two attempts of Transact.
 	stepRetry = 50 * time.Millisecond

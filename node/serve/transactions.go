@@ -11,6 +11,7 @@ import (
 	"edged/consumergroup"
 	"edged/internal/fair"
 	"edged/internal/progress"
+	"edged/internal/rpc"
 	"edged/internal/txn"
 	"edged/partition"
 	"edged/record"
@@ -22,6 +23,10 @@ import (
 
 // maxSenders bounds the goroutines that wait for partitions and other nodes.
 const maxSenders = 256
+
+// coordinatorTimeout ends a call to a coordinator that still leads its log, so that the caller can report the stall. A
+// commit waits for two syncs at most, and a disk counts as stalled long before those take so long.
+const coordinatorTimeout = 10 * time.Second
 
 // transactions is the node's state beside the coordinators.
 type transactions struct {
@@ -220,9 +225,15 @@ type CoordinatorAnswer struct{ Verdicts []txn.Verdict }
 
 // callCoordinator makes one attempt of a call, from any node.
 func (srv *Server) callCoordinator(ctx context.Context, call CoordinatorCall) (CoordinatorAnswer, error) {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
 	defer cancel()
 	leader, _ := srv.View.Leader(call.Log)
+	// Unlike a partition, the log of a group appends a repeated order again. So the call waits for the first entry.
+	ctx, stop := rpc.While(ctx, func() bool {
+		now, _ := srv.View.Leader(call.Log)
+		return now == leader
+	})
+	defer stop()
 	switch leader {
 	case record.NoNode:
 		return CoordinatorAnswer{}, srv.View.NoLeader(call.Log)
