@@ -55,6 +55,15 @@ func (b Native) RemoveNode(ctx context.Context, req wire.RemoveNodeRequest) (wir
 	if _, err := srv.Node.Propose(ctx, &metadata.NodeLeft{ID: req.Node}); err != nil {
 		return wire.RemoveNodeResponse{}, err
 	}
+	// On a slow disk this node's copy gets the mark late. A copy without the mark plans no move, as if no node could
+	// take the replicas.
+	err := srv.View.Await(ctx, func(p *metadata.Picture) bool {
+		node := p.Node(req.Node)
+		return node == nil || node.Leaving
+	})
+	if err != nil {
+		return wire.RemoveNodeResponse{}, err
+	}
 	left, err := srv.awaitDrained(ctx, req)
 	if err != nil || left.Moving > 0 {
 		return left, err
