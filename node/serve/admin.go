@@ -9,6 +9,7 @@ import (
 
 	"edged/internal/mqtt/queue"
 	"edged/internal/progress"
+	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/node/cluster"
 	"edged/record"
@@ -242,6 +243,10 @@ type Transferred struct {
 	Epoch  record.Epoch
 }
 
+// campaignWithin is how long the target of a transfer may stay silent. The target first syncs its own vote, perhaps
+// behind another sync, and a disk counts as stalled after 3 s.
+const campaignWithin = 6 * time.Second
+
 // Transfer hands over a partition that this node leads, and waits for the next leader.
 func (srv *Server) Transfer(ctx context.Context, call Transfer) (Transferred, error) {
 	at, part, err := srv.View.Locate(call.Topic, call.Partition)
@@ -257,7 +262,11 @@ func (srv *Server) Transfer(ctx context.Context, call Transfer) (Transferred, er
 	if err := <-started; err != nil {
 		return Transferred{}, srv.View.Redirect(err, at.Partition.Group)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	// The election takes as long as the syncs of its voters. A client would answer a timeout with another transfer.
+	campaignDue := time.Now().Add(campaignWithin)
+	ctx, cancel := rpc.While(ctx, func() bool {
+		return time.Now().Before(campaignDue) || part.View().Leader == record.NoNode
+	})
 	defer cancel()
 	for {
 		changed := part.Changed()
