@@ -45,6 +45,7 @@
 //	envelope.go      the formats of frames, snapshots and checkpoints
 //	largesend.go     large entries and snapshots, in pieces; with largereceive.go, largeitems.go and window.go
 //	elect.go         elections, ticks, sleeping groups
+//	ballot.go        the wait for the votes of slow disks
 //	confcommit.go    learning a committed configuration without a leader
 //	stranded.go      which groups of two voters should continue alone
 //	transfer.go      leadership transfer
@@ -58,6 +59,7 @@
 //	catchup.go       a read budget for followers that are far behind
 //	insync.go        which followers lag
 //	readers.go       commit notices for followers with readers
+//	synctimes.go     what a leader knows of its followers' disks
 //	disk.go          a slow, stalled or full disk
 //
 // For tools and tests:
