@@ -63,9 +63,11 @@ func TestStop_savesItsSmallFilesAtTheSameTimeAndThenMarksItselfClean(t *testing.
 
 	disk.node.Store(n.Node)
 	n.cancel()
-	for _, name := range []string{"arrivals.json", "clock.json", "wear.json", "devices.json", "events.jsonl"} {
+	for _, name := range []string{"arrivals.json", "clock.json", "wear.json", "events.jsonl"} {
 		await(t, "the sync of "+name, func() bool { return disk.holds(name) })
 	}
+	// The devices' marks come before their tables, if a round has not saved those marks already.
+	await(t, "a sync of the devices", func() bool { return disk.holds("device-marks.json") || disk.holds("devices.json") })
 	await(t, "the close of the store", func() bool { return n.store.Metrics().Groups == 0 })
 	if disk.holds("identity") {
 		t.Error("the stop is marked as clean before its files are saved")
