@@ -1,6 +1,7 @@
 package edgectl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"edged/client"
 	"edged/record"
+	"edged/terminal"
 	"edged/transport/wire"
 
 	"github.com/urfave/cli/v2"
@@ -19,7 +21,7 @@ import (
 
 func nodeCommand() *cli.Command {
 	return group("node", "show, rebalance, drain or remove the nodes of the cluster",
-		leaf("list", "", "list all nodes", nil, nodeList),
+		leaf("list", "", "list all nodes, with their zones and votes", nil, nodeList),
 		leaf("describe", "[NODE]", "show the replicas, connections and problems of a node (default: the one that answers)", nil, nodeDescribe),
 		nodeRebalanceCommand(),
 		nodeDrainCommand(),
@@ -39,13 +41,8 @@ func nodeList(c *cli.Context) error {
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, md.Nodes)
 		}
-		names := namesOf(md.Nodes)
 		slices.SortStableFunc(md.Nodes, func(a, b wire.Node) int { return strings.Compare(a.Name, b.Name) })
-		t := newTable("NAME", "STATE", "LEADERS", "REPLICAS", "ADDRESS", "KAFKA", "VERSION", "ID")
-		for _, n := range md.Nodes {
-			t.row(names.of(n.ID), stateText(n), n.Leaders, n.Replicas, orDash(n.Native),
-				orDash(portOnly(n.Kafka, n.Native)), orDash(n.Version), n.ID)
-		}
+		t := nodeTable(md.Nodes, terminal.Shows(c.App.Writer))
 		if err := t.print(c.App.Writer); err != nil {
 			return err
 		}
@@ -54,6 +51,41 @@ func nodeList(c *cli.Context) error {
 		}
 		return nil
 	})
+}
+
+// smallSite is the number of nodes up to which the size of a site decides which nodes vote.
+const smallSite = 3
+
+// nodeTable returns the table of node list. Scripts read the first eight columns by their places, so the zones and
+// votes come last. A pipe gets those two columns only from a site that has zones or is not small.
+func nodeTable(nodes []wire.Node, forTerminal bool) *table {
+	hasZones := slices.ContainsFunc(nodes, func(n wire.Node) bool { return n.Zone != "" })
+	withZonesAndVotes := forTerminal || hasZones || len(nodes) > smallSite
+	header := []string{"NAME", "STATE", "LEADERS", "REPLICAS", "ADDRESS", "KAFKA", "VERSION", "ID"}
+	if withZonesAndVotes {
+		header = append(header, "ZONE", "VOTES")
+	}
+	t := newTable(header...)
+	names := namesOf(nodes)
+	// The metadata always has a voter, so an answer without any voter comes from an older release.
+	votesAreKnown := slices.ContainsFunc(nodes, func(n wire.Node) bool { return n.Voter })
+	for _, n := range nodes {
+		cells := []any{
+			names.of(n.ID), stateText(n), n.Leaders, n.Replicas, orDash(n.Native),
+			orDash(portOnly(n.Kafka, n.Native)), orDash(n.Version), n.ID,
+		}
+		switch {
+		case !withZonesAndVotes:
+		case !votesAreKnown:
+			cells = append(cells, cmp.Or(n.Zone, "?"), "?")
+		case n.Voter:
+			cells = append(cells, orDash(n.Zone), "yes")
+		default:
+			cells = append(cells, orDash(n.Zone), "no")
+		}
+		t.row(cells...)
+	}
+	return t
 }
 
 // portOnly returns :PORT for an address on the same host as another one.
@@ -66,13 +98,15 @@ func portOnly(addr, other string) string {
 }
 
 // askForLeaders asks each live node how many partitions it leads: other nodes learn of new leaders a moment later. For
-// a node that does not answer soon, the count stays as it is.
+// a node that does not answer soon, the count stays as it is. The answers also have the zones, which an older
+// release leaves out of its list of nodes.
 func askForLeaders(ctx context.Context, c *cli.Context, cl client.Admin, nodes []wire.Node) {
 	for _, answer := range describeLive(ctx, cl, nodes) {
 		id := answer.Node.ID
 		if answer.Err == nil {
 			i := slices.IndexFunc(nodes, func(n wire.Node) bool { return n.ID == id })
 			nodes[i].Leaders = answer.Value.Leaders
+			nodes[i].Zone = cmp.Or(nodes[i].Zone, answer.Value.Zone)
 		} else if errors.Is(answer.Err, context.DeadlineExceeded) {
 			noteSilent(c, namesOf(nodes).of(id), "its row may be out of date")
 		}

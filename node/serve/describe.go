@@ -95,13 +95,14 @@ func (srv *Server) describeNodes(p *metadata.Picture) []wire.Node {
 			}
 		}
 	}
+	voters := srv.View.Voters(record.MetadataGroup)
 	out := make([]wire.Node, 0, len(p.NodesSorted()))
 	for _, node := range p.NodesSorted() {
 		c := count[node.ID]
 		w := wire.Node{
 			ID: node.ID, Name: node.Name, Native: node.NativeAddr, Kafka: node.KafkaAddr, HTTP: node.HTTPAddr, Version: node.Version,
 			Alive: up[node.ID], Leaders: c.leaders, Replicas: c.replicas, Leaving: node.Leaving, Internal: c.internal,
-			Witness: node.Witness,
+			Witness: node.Witness, Zone: node.Zone, Voter: slices.Contains(voters, node.ID),
 		}
 		if !w.Alive {
 			w.AwayMs = srv.View.AwayMs(node.ID)

@@ -50,6 +50,8 @@ func (m *Node) walk(w *walker) {
 	num(w, &m.AwayMs)
 	num(w, &m.Internal)
 	w.boolean(&m.Witness)
+	w.str(&m.Zone)
+	w.boolean(&m.Voter)
 }
 
 func (m *Topic) walk(w *walker) {
