@@ -89,6 +89,11 @@ func newBalance(p *Picture) *balance {
 // pick returns the best node to add to those in with, or nil if all are full. A partition's first replica is likely to
 // lead, so it prefers the nodes that lead least. The others prefer the nodes that lead most.
 func (b *balance) pick(nodes []*Node, with []record.NodeID) *Node {
+	return b.pickInstead(nodes, with, record.NoNode)
+}
+
+// pickInstead is pick for a replica that takes the place of the replica on leaving, whose zone is then free again.
+func (b *balance) pickInstead(nodes []*Node, with []record.NodeID, leaving record.NodeID) *Node {
 	var best *Node
 	var bestCost [5]int
 	for _, n := range nodes {
@@ -98,7 +103,7 @@ func (b *balance) pick(nodes []*Node, with []record.NodeID) *Node {
 		}
 		zone, pairs := 0, 0
 		for _, w := range with {
-			if n.Zone != "" && n.Zone == b.zones[w] {
+			if w != leaving && n.Zone != "" && n.Zone == b.zones[w] {
 				zone++
 			}
 			pairs += b.pairs[pairKey(n.ID, w)]

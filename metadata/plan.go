@@ -24,8 +24,9 @@ const MaxMovesInFlight = 8
 //
 // The steps of a requested [Move] come after all of those.
 //
-// Nothing is moved only to even out replicas: copies wear out cards, and new topics fill an empty node. A dead node
-// alone is never a reason to take a replica away from it.
+// Each step keeps the partition in as many zones as it can. Nothing is moved only to spread or even out replicas:
+// copies wear out cards, and new topics fill an empty node. A dead node alone is never a reason to take a replica away
+// from it.
 //
 // alive should have a long timeout, so that a restart or a short loss of Wi-Fi does not count. up are the nodes that
 // are connected now: a replica is removed only while a majority is up both before and after, and one that is down goes
@@ -187,7 +188,7 @@ func (pl *planner) next(t *Topic, part *Partition) []record.NodeID {
 		if !pl.hasQuorum(part) {
 			return nil // no leader could add the replica
 		}
-		if n := pl.candidate(part, nodes); n != nil {
+		if n := pl.candidate(part, nodes, record.NoNode); n != nil {
 			pl.balance.add(n.ID, nodes)
 			return append(nodes, n.ID)
 		}
@@ -236,7 +237,7 @@ func (pl *planner) reroute(part *Partition, nodes []record.NodeID) []record.Node
 	if i < 0 || !pl.Stalled[part.Group] {
 		return nil
 	}
-	if n := pl.candidate(part, nodes); n == nil || pl.Shunned[n.ID] {
+	if n := pl.candidate(part, nodes, nodes[i]); n == nil || pl.Shunned[n.ID] {
 		return nil
 	}
 	return pl.substitute(part, nodes, i)
@@ -258,20 +259,21 @@ func (pl *planner) evict(part *Partition, nodes []record.NodeID, i, want int) []
 	return left
 }
 
-// candidate is the best node to add a replica on, nil if there is none.
-func (pl *planner) candidate(part *Partition, nodes []record.NodeID) *Node {
+// candidate is the best node to add a replica on, nil if there is none. The new replica replaces the replica on
+// leaving, unless that is record.NoNode.
+func (pl *planner) candidate(part *Partition, nodes []record.NodeID, leaving record.NodeID) *Node {
 	free := slices.DeleteFunc(slices.Clone(pl.candidates), func(n *Node) bool { return pl.p.holdsOld(part, n.ID) })
 	preferred := slices.DeleteFunc(slices.Clone(free), func(n *Node) bool { return pl.Shunned[n.ID] || pl.Full[n.ID] })
-	if n := pl.balance.pick(preferred, nodes); n != nil {
+	if n := pl.balance.pickInstead(preferred, nodes, leaving); n != nil {
 		return n
 	}
-	return pl.balance.pick(free, nodes)
+	return pl.balance.pickInstead(free, nodes, leaving)
 }
 
 // substitute replaces the node at position i. The new node comes last, so an existing replica becomes the preferred
 // leader.
 func (pl *planner) substitute(part *Partition, nodes []record.NodeID, i int) []record.NodeID {
-	n := pl.candidate(part, nodes)
+	n := pl.candidate(part, nodes, nodes[i])
 	if n == nil {
 		return nil
 	}
@@ -287,22 +289,22 @@ func (pl *planner) drop(nodes []record.NodeID, i int) []record.NodeID {
 // majorityUp reports whether a majority of the nodes is connected now.
 func (pl *planner) majorityUp(nodes []record.NodeID) bool { return quorum.Among(nodes, pl.up) }
 
-// leastNeeded returns the position of the replica to remove. It prefers a node that is down, then the node with the
-// most replicas, and picks the preferred leader last.
+// leastNeeded returns the position of the replica to remove. It prefers a node that is down, then the zone with the most
+// replicas, then any replica to the preferred leader, and then the node with the most replicas.
 func (pl *planner) leastNeeded(nodes []record.NodeID) int {
-	best := len(nodes) - 1
-	for i := best - 1; i >= 1; i-- {
-		a, b := nodes[i], nodes[best]
-		if pl.up[a] != pl.up[b] {
-			if !pl.up[a] {
-				best = i
-			}
-		} else if pl.balance.loads[a].Replicas > pl.balance.loads[b].Replicas {
-			best = i
+	best := 0
+	var bestRank [4]int
+	for i, n := range nodes {
+		isDown := 0
+		if !pl.up[n] {
+			isDown = 1
 		}
-	}
-	if !pl.up[nodes[0]] && pl.up[nodes[best]] {
-		return 0
+		isFollower := min(i, 1)
+		rank := [4]int{isDown, pl.p.zoneMates(n, nodes), isFollower, pl.balance.loads[n].Replicas}
+		if slices.Compare(rank[:], bestRank[:]) >= 0 {
+			best = i
+			bestRank = rank
+		}
 	}
 	return best
 }

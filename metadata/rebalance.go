@@ -22,16 +22,14 @@ const (
 	evenDivisor = 5 // of the larger node's bytes
 )
 
-// Rebalance returns the moves that even out the connected nodes: first the number of their replicas, then their bytes.
-// It plans as if the moves that wait were done. It never lowers the number of zones of a partition, and leaves
-// partitions alone that have a replica on a node that is away or leaving. A chosen leader keeps its replica.
+// Rebalance returns the moves that spread each partition over the zones, and then even out the connected nodes: first
+// the number of their replicas, then their bytes. It plans as if the moves that wait were done. It never spreads a
+// partition less, and leaves partitions alone that have a replica on a node that is away or leaving. A chosen leader
+// keeps its replica.
 func Rebalance(p *Picture, u Usage) []Move {
 	l := newLayout(p, u)
-	for _, internal := range []bool{true, false} { // the cluster's own partitions are small, and would hide an empty node
-		for l.changed < MaxMoves-len(p.moves) && l.evenCounts(internal) {
-		}
-	}
-	for l.changed+1 < MaxMoves-len(p.moves) && l.evenSizes() {
+	// Zones forbid some moves, so a later step may make room for an earlier one. A second run must find no such move.
+	for l.improve() && p.hasZones() {
 	}
 	var moves []Move
 	for _, s := range l.all {
@@ -40,6 +38,23 @@ func Rebalance(p *Picture, u Usage) []Move {
 		}
 	}
 	return moves
+}
+
+// improve takes each kind of step as often as it can, and reports whether it has taken any.
+func (l *layout) improve() bool {
+	before := l.changed
+	most := MaxMoves - len(l.p.moves)
+	for _, s := range l.all {
+		for l.changed < most && l.spreadZones(s) {
+		}
+	}
+	for _, internal := range []bool{true, false} { // the cluster's own partitions are small, and would hide an empty node
+		for l.changed < most && l.evenCounts(internal) {
+		}
+	}
+	for l.changed+1 < most && l.evenSizes() {
+	}
+	return l.changed > before
 }
 
 // placed is a partition in a layout.
@@ -91,21 +106,44 @@ func newLayout(p *Picture, u Usage) *layout {
 
 // movable returns the partitions of one kind that may go from one node to another, the smallest first.
 func (l *layout) movable(from, to record.NodeID, internal bool) (out []*placed) {
-	inZone := func(s *placed, of record.NodeID) bool {
-		zone := l.p.Node(of).Zone
-		return zone != "" && slices.ContainsFunc(s.nodes, func(n record.NodeID) bool { return n != from && l.p.Node(n).Zone == zone })
-	}
 	for _, s := range l.on[from] {
-		if l.p.ChosenLeader(s.group) == from {
-			continue
-		}
-		if !s.fixed && s.internal == internal && s.size <= l.room[to] && !slices.Contains(s.nodes, to) &&
-			(!inZone(s, to) || inZone(s, from)) {
+		if s.internal == internal && l.mayMove(s, from, to) && l.p.zoneGain(s.nodes, from, to) >= 0 {
 			out = append(out, s)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b *placed) int { return cmp.Compare(a.size, b.size) })
 	return out
+}
+
+// mayMove reports whether a replica may go from one node to another, whatever their zones are.
+func (l *layout) mayMove(s *placed, from, to record.NodeID) bool {
+	hasRoom := s.size <= l.room[to]
+	return !s.fixed && hasRoom && l.p.ChosenLeader(s.group) != from && !slices.Contains(s.nodes, to)
+}
+
+// spreadZones moves one replica of a partition to a zone that has at least two fewer. Of the moves that gain most, it
+// takes the move from the fullest node to the emptiest.
+func (l *layout) spreadZones(s *placed) bool {
+	var from, to record.NodeID
+	var best [2]int
+	for _, crowded := range s.nodes {
+		if l.p.zoneMates(crowded, s.nodes) == 0 {
+			continue
+		}
+		for _, other := range l.nodes {
+			gain := l.p.zoneGain(s.nodes, crowded, other)
+			rank := [2]int{gain, len(l.on[crowded]) - len(l.on[other])}
+			if gain > 0 && l.mayMove(s, crowded, other) && slices.Compare(rank[:], best[:]) > 0 {
+				from, to = crowded, other
+				best = rank
+			}
+		}
+	}
+	hasGain := best[0] > 0
+	if hasGain {
+		l.move(s, from, to)
+	}
+	return hasGain
 }
 
 // move frees no room on the old node: the copies may run in any order.
@@ -224,7 +262,7 @@ func Drain(p *Picture, node record.NodeID, u Usage) ([]Move, error) {
 		rest := slices.DeleteFunc(slices.Clone(nodes), func(n record.NodeID) bool { return n == node })
 		fits := slices.DeleteFunc(slices.Clone(pl.candidates), func(n *Node) bool { return room[n.ID] < size })
 		var why string
-		switch to := pl.balance.pick(fits, nodes); {
+		switch to := pl.balance.pickInstead(fits, nodes, node); {
 		case want > len(pl.usable):
 			why = fmt.Sprintf("topic %s needs %d nodes, and %d would be left", h.Topic.Name, want, len(pl.usable))
 		case !pl.majorityUp(nodes) || len(rest) >= want && !pl.majorityUp(rest):

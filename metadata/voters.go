@@ -13,12 +13,15 @@ const (
 	fiveVotersFrom  = 7
 )
 
+// mostVoters outlast the loss of two nodes.
+const mostVoters = 5
+
 // voterCount returns how many of n nodes vote. It is odd, because an even number tolerates no more failures than one
 // fewer.
 func voterCount(n int) int {
 	switch {
 	case n >= fiveVotersFrom:
-		return 5
+		return mostVoters
 	case n >= threeVotersFrom:
 		return 3
 	}
@@ -30,11 +33,13 @@ func voterCount(n int) int {
 // begins with those of them that stay, is of odd length whenever current is, and is current itself where nothing should
 // or can be done.
 //
-// It grows 1, 3, 5 with the number of registered nodes, among which witnesses count only beside two others. It shrinks
-// only because nodes are leaving or were removed, never because they are away. It names new voters only among the nodes
+// It grows 1, 3, 5 with the number of registered nodes, among which witnesses count only beside two others. Five nodes
+// with records have five voters too, while a topic asks for five replicas. It shrinks only because that need has ended,
+// or because nodes are leaving or were removed, never because they are away. It names new voters only among the nodes
 // in alive, and takes a vote from a dead node only with allowReplace, one at a time and only for one that is alive; the
 // caller allows it when the node has been away long and a learner has caught up. allowReplace also lets two nodes whose
-// witness is away go back to one voter.
+// witness is away go back to one voter. While all voters are alive, it spreads their votes over the zones, one at a
+// time.
 //
 // The caller makes the change as one joint change of the Raft configuration, when the new voters have caught up as
 // learners.
@@ -53,6 +58,9 @@ func DesiredVoters(p *Picture, current []record.NodeID, alive map[record.NodeID]
 		}
 	}
 	want := voterCount(len(usable))
+	if p.needsFiveVoters() {
+		want = mostVoters
+	}
 	if len(keep) > want {
 		return shrinkVoters(current, keep, alive, want)
 	}
@@ -81,7 +89,38 @@ func DesiredVoters(p *Picture, current []record.NodeID, alive map[record.NodeID]
 			return up[:1]
 		}
 	}
+	allAreAlive := !slices.ContainsFunc(keep, func(n record.NodeID) bool { return !alive[n] })
+	if allAreAlive && slices.Equal(keep, current) {
+		return p.spreadVoters(keep, fresh)
+	}
 	return keep
+}
+
+// needsFiveVoters reports whether a topic is to outlast the loss of two nodes, and can. The metadata must then do so
+// too, because a node that reaches no majority of its voters cannot serve.
+func (p *Picture) needsFiveVoters() bool {
+	asksForFive := func(t *Topic) bool { return t.Configs.Replication >= mostVoters }
+	return len(p.usable()) >= mostVoters && slices.ContainsFunc(p.byName, asksForFive)
+}
+
+// spreadVoters gives one vote to a zone that has at least two votes fewer. The leader, which is the first voter, keeps
+// its vote. A witness gets no such vote, because it may be a slow machine on a slow link.
+func (p *Picture) spreadVoters(voters []record.NodeID, fresh []*Node) []record.NodeID {
+	var from, bestGain int
+	var to record.NodeID
+	for i := len(voters) - 1; i > 0; i-- {
+		for _, n := range fresh {
+			if gain := p.zoneGain(voters, voters[i], n.ID); gain > bestGain && !n.Witness {
+				from = i
+				to = n.ID
+				bestGain = gain
+			}
+		}
+	}
+	if bestGain == 0 {
+		return voters
+	}
+	return append(slices.Delete(voters, from, from+1), to)
 }
 
 // shrinkVoters returns want nodes of keep, preferring live ones. It returns current if the result would lack a live
