@@ -117,9 +117,10 @@ func (x placedFinding) check() string {
 // errChecksFailed is the error of a doctor that has printed a failure.
 var errChecksFailed = errors.New("there are failures; they are listed above, with what to do")
 
-const doctorHelp = `A terminal shows the warnings and failures, and then counts the checks. --all
-adds the checks that are ok, such as the nodes' addresses and what each port
-requires. A pipe and --json always get every check.
+const doctorHelp = `A terminal shows the warnings and failures, and then counts the checks. A
+warning that many nodes or links share takes one line. --all shows each of
+those, and adds the checks that are ok, such as the nodes' addresses and what
+each port requires. A pipe and --json always get every check.
 
 The exit code is 1 if there is a failure.`
 
@@ -129,7 +130,7 @@ func doctorCommand() *cli.Command {
 		&cli.StringFlag{Name: "data-dir", Value: "/var/lib/edged", Usage: "check the disk of `DIR`, the data directory of a node on this machine", DefaultText: "as the settings say"},
 		&cli.StringFlag{Name: "config", Value: settingsFile, Usage: "check `FILE`, the settings of a node on this machine"},
 		&cli.BoolFlag{Name: "local", Usage: "check only this machine", DisableDefaultText: true},
-		&cli.BoolFlag{Name: "all", Usage: "also show the checks that are ok", DisableDefaultText: true},
+		&cli.BoolFlag{Name: "all", Usage: "show every check, also those that are ok", DisableDefaultText: true},
 	}, runDoctor)
 	return described(doctor, doctorHelp)
 }
@@ -280,10 +281,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 		return nil
 	}
 	names := namesOf(md.Nodes)
-	f.names = map[string]string{}
-	for _, n := range md.Nodes {
-		f.names[nodeName(n)] = names.of(n.ID)
-	}
+	f.names = placeNames(md.Nodes)
 	st, err := cl.Status(ctx)
 	if err != nil { // first, because a node that hangs uses up the time
 		f.add("partitions", "cluster", verdictWarning, "not checked: "+oneLine(err), "type: edgectl doctor --timeout 60s")
@@ -310,6 +308,16 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	checkAutoCreate(f, seen, names)
 	checkQuorum(f, st, md.Nodes, names)
 	return nil
+}
+
+// placeNames returns what people call each node, by the node's place in doctor --json.
+func placeNames(nodes []wire.Node) map[string]string {
+	names := namesOf(nodes)
+	places := map[string]string{}
+	for _, n := range nodes {
+		places[nodeName(n)] = names.of(n.ID)
+	}
+	return places
 }
 
 // checkNodes lists the judge's findings about the cluster, and then all findings about each node.

@@ -37,15 +37,16 @@ func (f *findings) print(w io.Writer, asJSON bool) error {
 	}{checks, f.lock})
 }
 
-// printForTerminal writes the versions, the warnings and failures, and then the totals. withPassed adds the checks
-// that are ok.
-func (f *findings) printForTerminal(w io.Writer, withPassed bool) error {
+// printForTerminal writes the versions, the warnings and failures, and then the totals. It folds what many nodes
+// share. With everyCheck it folds nothing, and adds the checks that are ok.
+func (f *findings) printForTerminal(w io.Writer, everyCheck bool) error {
 	if _, err := fmt.Fprintln(w, f.heading()); err != nil {
 		return err
 	}
 	rows := f.all
-	if !withPassed {
+	if !everyCheck {
 		rows = slices.DeleteFunc(slices.Clone(rows), func(x placedFinding) bool { return x.Severity == verdictOK })
+		rows = f.folded(rows)
 	}
 	if len(rows) > 0 {
 		if err := f.tableOf(rows).print(w); err != nil {
