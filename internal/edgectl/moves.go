@@ -38,7 +38,8 @@ func moveFlags(more ...cli.Flag) []cli.Flag {
 
 func nodeRebalanceCommand() *cli.Command {
 	cmd := leaf("rebalance", "", "spread the replicas evenly over the nodes, for example after adding one", moveFlags(), nodeRebalance)
-	cmd.Description = `Evens out the number of replicas with the fewest copies, and then their bytes.
+	cmd.Description = `Spreads the replicas of each partition over the zones. Then evens out the number
+of replicas with the fewest copies, and then their bytes.
 Nodes that are away, drained or full get nothing, and neither do witnesses.` + waitsForMoves
 	return cmd
 }
