@@ -29,6 +29,8 @@ func (r *reach) checkAddresses(ctx context.Context, _ struct{}) (nearest.Checked
 	if checked.Shared.IsValid() {
 		keys := r.deps.trust().Keys()
 		checked.ClosedAtShared = r.closedAtShared()
+		checked.SharedMQTT = r.sharedMQTT()
+		checked.SharedReady = r.lease.isReady.Load() && !r.routes.CannotHold()
 		checked.RouterID = r.shared.RouterID()
 		checked.HoldsShared = isOwn(checked.Shared)
 		checked.SharedUncertified = keys != nil && keys.Covers(checked.Shared.String()) != nil

@@ -75,6 +75,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callRefusals.Report(n.ownRefusals),
 		callLock.Report(n.ownLock),
 		callSuccessor.Report(n.reach.isSuccessor),
+		callOutrank.Report(n.reach.handleOutrank),
 		callRoster.Report(n.ownRoster),
 
 		callTransfer.Handle(n.serve.Transfer),

@@ -19,6 +19,7 @@ func (r *reach) openRoutes() {
 		HostsChanged:   r.deps.wakePairer,
 		ReviewProxying: func() { r.deps.kafka().ReviewProxying(r.routes.Proxies) },
 		Relay:          r.deps.relay,
+		SharedMQTT:     r.sharedMQTT,
 	})
 }
 

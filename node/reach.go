@@ -19,8 +19,9 @@ import (
 // and the routes that clients are given (client_routes.go).
 //
 // Goroutines: Node.Run starts followAddr, runVerdict, the guide and the tickles, with its context. A lease runs on
-// the goroutine of its connection, which waits for the lease's reader, watcher, drain and HTTP listener. The save of the
-// shared address and the watches of the network are in base.wg. A slow lookup of findAddr ends by its own timeout.
+// the goroutine of its connection, which waits for the lease's reader, watcher, drains and HTTP listener. The save of
+// the shared address, the calls of warnOutranked and the watches of the network are in base.wg. A slow lookup of
+// findAddr ends by its own timeout.
 //
 // Invariants: recallSharedAddr, findAddr and openRoutes come in this order, before any port is open. The advertised
 // address changes only after gossip has taken the new one. There is at most one lease, and none after endLeases. Only
@@ -69,6 +70,7 @@ type reachDeps struct {
 func newReach(b *base, deps reachDeps) *reach {
 	r := &reach{base: b, deps: deps}
 	r.lease.turn = make(chan struct{}, 1)
+	r.lease.outranked = make(chan struct{})
 	r.lease.allowed, r.lease.forbid = context.WithCancel(b.ctx)
 	r.inReach.wakeup = make(chan struct{}, 1)
 	r.inReach.set(nil)

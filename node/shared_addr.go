@@ -16,8 +16,8 @@ import (
 	"edged/internal/env"
 )
 
-// This file serves the lease of the shared address. shared_report.go says what the node reports, and shared_leave.go
-// how its clients leave the address.
+// This file serves the lease of the shared address. shared_report.go says what the node reports, shared_mqtt.go how
+// MQTT bears on its rank, and shared_leave.go how its clients leave the address.
 
 // sharedAddrFile has the address of the last lease, which the machine may still have when a killed node is back.
 var sharedAddrFile = env.File[netip.Addr]{Name: "shared-address.json", MaxBytes: 64}
@@ -31,6 +31,10 @@ type leaseState struct {
 	forbid  context.CancelFunc
 	// isReady is true while the last report of the lease was sharedaddr.Ready.
 	isReady atomic.Bool
+	// isPreferred is true while that report also had sharedaddr.MQTTServed. The goroutine of the lease owns the field.
+	isPreferred bool
+	// outranked passes a call of handleOutrank to drainWhenOutranked.
+	outranked chan struct{}
 }
 
 // recallSharedAddr loads the address of the last lease. It comes before the node chooses its own address.
@@ -77,6 +81,7 @@ func (r *reach) serveLease(nc net.Conn) {
 		return
 	}
 	r.shared.Begin(terms)
+	r.lease.isPreferred = false
 	defer r.shared.End()
 	defer r.lease.isReady.Store(false)
 	defer r.serveSharedHTTP(terms.Addr)()
@@ -85,8 +90,11 @@ func (r *reach) serveLease(nc net.Conn) {
 	r.routes.Wake()
 	r.deps.wakePairer() // The certificate may lack the address.
 
+	var yielder sync.WaitGroup
+	defer yielder.Wait()
 	lease, end := context.WithCancel(r.lease.allowed)
 	defer end()
+	yielder.Go(func() { r.drainWhenOutranked(lease) })
 	reader.Go(func() {
 		_ = nc.SetReadDeadline(time.Time{})
 		_, _ = io.Copy(io.Discard, nc) // Any error is the end of the lease.
@@ -101,6 +109,7 @@ func (r *reach) serveLease(nc net.Conn) {
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
+		yielder.Wait()
 		r.drainSharedClients()
 	}()
 	_ = r.reportUntil(nc, drained) // The drain ends by itself.
@@ -136,6 +145,11 @@ func (r *reach) sendReport(holder net.Conn) error {
 	case wasReady:
 		r.dropSharedClients()
 	}
+	isPreferred := isReady && report.MQTT == sharedaddr.MQTTServed
+	if isPreferred && !r.lease.isPreferred {
+		r.warnOutranked()
+	}
+	r.lease.isPreferred = isPreferred
 	_ = holder.SetWriteDeadline(time.Now().Add(localTimeout))
 	return json.NewEncoder(holder).Encode(report)
 }

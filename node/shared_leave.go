@@ -25,8 +25,8 @@ const (
 	departureTime = time.Second
 )
 
-// drainSharedClients is drainClients for the shared address alone, and includes MQTT. It ends a lease gracefully. The
-// holder then gives the closes their time to leave the machine.
+// drainSharedClients is drainClients for the shared address alone, and includes MQTT. It ends a lease gracefully, or
+// precedes a takeover. The closes then have their time to leave the machine.
 func (r *reach) drainSharedClients() {
 	r.shared.LeaveFor(mqttmsg.SlowStopTimeout + handoverTime) // MQTT's drain may outlast shutdownTimeout.
 	defer r.shared.LeaveFor(handoverTime)

@@ -25,7 +25,7 @@ const (
 
 // leaseReport returns the next report for the holder.
 func (r *reach) leaseReport() sharedaddr.Report {
-	report := sharedaddr.Report{State: sharedaddr.Running}
+	report := sharedaddr.Report{State: sharedaddr.Running, MQTT: r.sharedMQTT()}
 	switch {
 	case r.cfg.IsWitness():
 		report.State = sharedaddr.Unfit

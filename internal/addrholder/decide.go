@@ -10,9 +10,12 @@ import (
 type rank int
 
 const (
-	rankReady   rank = 50
-	rankRunning rank = 0
-	rankNone    rank = -254 // keepalived gives up the address at once, and tells the other nodes.
+	rankReady rank = 50
+	// rankWithoutMQTT is that of a ready node whose MQTT is lacking. The node holds the address unless a ready node
+	// serves MQTT, and still outranks a node that is cut off.
+	rankWithoutMQTT rank = 25
+	rankRunning     rank = 0
+	rankNone        rank = -254 // keepalived gives up the address at once, and tells the other nodes.
 )
 
 // A node that is cut off from the others cannot know that they run, so it holds the address too. Clients then believe
@@ -47,7 +50,11 @@ func (d *decider) step(now time.Time, report sharedaddr.Report) orders {
 	d.missing = report.Missing
 	switch report.State {
 	case sharedaddr.Ready:
-		return orders{rank: rankReady, announce: d.takeAnnouncement(now)}
+		ready := orders{rank: rankReady, announce: d.takeAnnouncement(now)}
+		if report.MQTT.IsLacking() {
+			ready.rank = rankWithoutMQTT
+		}
+		return ready
 	case sharedaddr.Running:
 		return orders{rank: rankRunning}
 	}

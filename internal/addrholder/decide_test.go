@@ -28,6 +28,33 @@ func TestDecider_ranksByTheState(t *testing.T) {
 	}
 }
 
+// keepalived gives the address to the highest rank, and moves nothing among equal ranks.
+func TestDecider_prefersMQTTOnlyAmongReadyNodes(t *testing.T) {
+	const ready, running = sharedaddr.Ready, sharedaddr.Running
+	const served, closed, taken = sharedaddr.MQTTServed, sharedaddr.MQTTClosed, sharedaddr.MQTTPortTaken
+	classes := [][]sharedaddr.Report{
+		{{State: sharedaddr.Unfit, MQTT: served}, {State: sharedaddr.Unfit, MQTT: closed}},
+		{{State: running, MQTT: served}, {State: running, MQTT: closed}, {State: running, MQTT: taken}},
+		{{State: ready, MQTT: closed}, {State: ready, MQTT: taken}},
+		{{State: ready, MQTT: served}, {State: ready}, {State: ready, MQTT: "a value of a later release"}},
+	}
+	ordersFor := func(report sharedaddr.Report) orders { return new(decider).step(time.Unix(1000, 0), report) }
+	for i, class := range classes {
+		for _, report := range class {
+			got := ordersFor(report)
+			if got.rank != ordersFor(class[0]).rank {
+				t.Errorf("%+v does not rank as %+v does", report, class[0])
+			}
+			if i > 0 && got.rank <= ordersFor(classes[i-1][0]).rank {
+				t.Errorf("%+v does not outrank %+v", report, classes[i-1][0])
+			}
+			if got.announce != (report.State == ready) {
+				t.Errorf("%+v: the announcement is %t", report, got.announce)
+			}
+		}
+	}
+}
+
 // A node that is cut off holds the address too. It must stay silent, and the ready holder must not.
 func TestDecider_onlyAReadyNodeAnnounces_andSoonAfterALoss(t *testing.T) {
 	states := []sharedaddr.State{sharedaddr.Ready, sharedaddr.Ready, sharedaddr.Running, sharedaddr.Unfit}

@@ -1,6 +1,7 @@
 package edgectl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -12,6 +13,7 @@ import (
 	"edged/internal/base/finding"
 	"edged/internal/base/holders"
 	"edged/internal/base/nearest"
+	"edged/internal/base/sharedaddr"
 	"edged/transport/wire"
 )
 
@@ -39,17 +41,30 @@ func askSelfChecks(ctx context.Context, cl client.Admin, seen []nodeView) []chec
 			return
 		}
 		if checked, err := nearest.Check.CallAt(ctx, cl, node.Native, struct{}{}); err == nil {
+			checked.SharedMQTT = cmp.Or(checked.SharedMQTT, mqttOfOlderNode(seen[i].desc.Ports))
 			all[i] = checkedNode{node, checked}
 		}
 	})
 	return slices.DeleteFunc(all, func(n checkedNode) bool { return n.ID == 0 })
 }
 
+// mqttOfOlderNode returns what the ports of a node prove about MQTT at a shared address, if the node does not say.
+func mqttOfOlderNode(ports []wire.Port) sharedaddr.MQTT {
+	mayServe := func(p wire.Port) bool { return p.Protocol == "MQTT" && !p.Loopback }
+	if len(ports) == 0 || slices.ContainsFunc(ports, mayServe) {
+		return ""
+	}
+	return sharedaddr.MQTTClosed
+}
+
 // askSettledSelfChecks is askSelfChecks, but waits out a handover where doctor has to judge the holders itself.
 func askSettledSelfChecks(ctx context.Context, cl client.Admin, seen []nodeView) []checkedNode {
 	nodes := askSelfChecks(ctx, cl, seen)
-	isInTrouble := func(addr netip.Addr) bool { return len(surveyOf(addr, nodes).Findings()) > 0 }
-	if hasOlderNode(nodes) && slices.ContainsFunc(sharedAddresses(nodes), isInTrouble) {
+	mayBeMoving := func(addr netip.Addr) bool {
+		survey := surveyOf(addr, nodes)
+		return len(survey.YieldFindings()) > 0 || (hasOlderNode(nodes) && len(survey.Findings()) > 0)
+	}
+	if slices.ContainsFunc(sharedAddresses(nodes), mayBeMoving) {
 		time.Sleep(handoverWait)
 		return askSelfChecks(ctx, cl, seen)
 	}
@@ -78,6 +93,8 @@ func surveyOf(addr netip.Addr, nodes []checkedNode) holders.Survey {
 	for _, n := range nodes {
 		if n.Shared == addr && !n.Witness {
 			entry := holders.Node{Name: n.Name, Contact: holders.Answered, TakesPart: true, Holds: n.HoldsShared}
+			entry.IsReady = n.SharedReady
+			entry.MQTT = n.SharedMQTT
 			survey.Nodes = append(survey.Nodes, entry)
 		}
 	}
@@ -101,7 +118,10 @@ func checkShared(f *findings, nodes []checkedNode) {
 func showHolders(f *findings, survey holders.Survey, hasOlderNode bool) {
 	participants := "these nodes take part: " + strings.Join(survey.Participants(), ", ")
 	found := survey.Findings()
+	unyielding := survey.YieldFindings()
 	switch {
+	case len(unyielding) > 0:
+		f.add(finding.Shared, "cluster", unyielding[0].Severity, unyielding[0].What, unyielding[0].Do)
 	case len(found) == 0:
 		what := fmt.Sprintf("%s holds %s; %s", survey.Holders()[0], survey.Addr, participants)
 		f.add(finding.Shared, "cluster", verdictOK, what, "")

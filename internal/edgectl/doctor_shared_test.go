@@ -7,6 +7,7 @@ import (
 
 	"edged/internal/base/finding"
 	"edged/internal/base/nearest"
+	"edged/internal/base/sharedaddr"
 	"edged/transport/wire"
 )
 
@@ -14,6 +15,8 @@ func TestCheckShared(t *testing.T) {
 	addr := netip.MustParseAddr("192.168.1.20")
 	holds := nearest.Checked{Shared: addr, HoldsShared: true}
 	standsBy := nearest.Checked{Shared: addr}
+	holdsWithoutMQTT := nearest.Checked{Shared: addr, HoldsShared: true, SharedMQTT: sharedaddr.MQTTPortTaken}
+	servesMQTT := nearest.Checked{Shared: addr, SharedReady: true, SharedMQTT: sharedaddr.MQTTServed}
 	for _, c := range []struct {
 		pi1, pi2 nearest.Checked
 		want     []string
@@ -22,6 +25,9 @@ func TestCheckShared(t *testing.T) {
 		{standsBy, holds, []string{"ok: pi2 holds 192.168.1.20; these nodes take part: pi1, pi2"}},
 		{standsBy, standsBy, []string{"failure: no node that answers holds the shared address 192.168.1.20"}},
 		{holds, holds, []string{"failure: pi1, pi2 all hold the shared address 192.168.1.20"}},
+		{holdsWithoutMQTT, servesMQTT, []string{"failure: pi1 holds the shared address 192.168.1.20 although " +
+			"another program has its MQTT port; these ready nodes would serve MQTT there: pi2"}},
+		{holdsWithoutMQTT, standsBy, []string{"ok: pi1 holds 192.168.1.20; these nodes take part: pi1, pi2"}},
 		{holds, nearest.Checked{}, []string{
 			"ok: pi1 holds 192.168.1.20; these nodes take part: pi1",
 			"warning: this node cannot take over 192.168.1.20",
@@ -44,6 +50,23 @@ func TestCheckShared(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
+
+func TestMQTTOfOlderNode_claimsOnlyWhatThePortsProve(t *testing.T) {
+	kafka := wire.Port{Protocol: "Kafka"}
+	for _, c := range []struct {
+		ports []wire.Port
+		want  sharedaddr.MQTT
+	}{
+		{nil, ""},
+		{[]wire.Port{kafka, {Protocol: "MQTT"}}, ""},
+		{[]wire.Port{kafka}, sharedaddr.MQTTClosed},
+		{[]wire.Port{kafka, {Protocol: "MQTT", Loopback: true}}, sharedaddr.MQTTClosed},
+	} {
+		if got := mqttOfOlderNode(c.ports); got != c.want {
+			t.Errorf("%+v: got %q, want %q", c.ports, got, c.want)
 		}
 	}
 }

@@ -61,6 +61,7 @@ const (
 	Connections     Number = 121
 	Heard           Number = 122
 	Roster          Number = 127
+	Outrank         Number = 128
 )
 
 // forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.

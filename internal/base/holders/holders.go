@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"edged/internal/base/finding"
+	"edged/internal/base/sharedaddr"
 )
 
 const (
@@ -49,6 +50,10 @@ type Node struct {
 	Holds     bool
 	// IsOutside is true if the node takes part, and none of its networks contains the address.
 	IsOutside bool
+	// IsReady is true if the node says that it is ready within its lease.
+	IsReady bool
+	// MQTT says whether the node serves MQTT at the address.
+	MQTT sharedaddr.MQTT
 	// IsSteady is true if the node has been ready for SteadyAfter within its lease.
 	IsSteady bool
 	// Takeovers is the result of the node's Moves.Takeovers.

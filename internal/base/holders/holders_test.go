@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"edged/internal/base/sharedaddr"
 )
 
 var addr = netip.MustParseAddr("192.168.1.20")
@@ -18,6 +20,14 @@ var entries = map[rune]Node{
 	'x': {Contact: Answered, TakesPart: true, IsOutside: true},
 	'X': {Contact: Answered, TakesPart: true, IsOutside: true, Holds: true},
 	'u': {Contact: Answered, TakesPart: true}, // The node is not ready, or has just started.
+	// The nodes M and m serve MQTT. The nodes N and n have no listener, and another program has the port of T.
+	'M': {Contact: Answered, TakesPart: true, IsReady: true, MQTT: sharedaddr.MQTTServed, IsSteady: true, Holds: true},
+	'm': {Contact: Answered, TakesPart: true, IsReady: true, MQTT: sharedaddr.MQTTServed, IsSteady: true},
+	'N': {Contact: Answered, TakesPart: true, IsReady: true, MQTT: sharedaddr.MQTTClosed, IsSteady: true, Holds: true},
+	'n': {Contact: Answered, TakesPart: true, IsReady: true, MQTT: sharedaddr.MQTTClosed, IsSteady: true},
+	'T': {Contact: Answered, TakesPart: true, IsReady: true, MQTT: sharedaddr.MQTTPortTaken, Holds: true},
+	'r': {Contact: Answered, TakesPart: true, MQTT: sharedaddr.MQTTServed}, // The node is not ready.
+	'y': {Contact: Answered, TakesPart: true, IsReady: true, MQTT: sharedaddr.MQTTServed, IsOutside: true},
 	'-': {Contact: Answered},
 	's': {Contact: Silent},
 	'a': {Contact: Away},

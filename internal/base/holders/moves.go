@@ -24,6 +24,7 @@ const (
 //
 // For example, pi2 takes the address, and its survey shows that pi1, the holder of the survey before, is steady. So pi2
 // has only missed the multicast of pi1, and the takeover counts. Had pi1 stopped or stalled, it would not be steady.
+// A takeover for the sake of MQTT does not count either.
 type Moves struct {
 	last         Survey
 	lastAt       time.Time
@@ -38,8 +39,8 @@ func (m *Moves) Observe(now time.Time, s Survey) {
 		*m = Moves{}
 	}
 	former := m.last.Holders()
-	hasFailed := func(n Node) bool { return slices.Contains(former, n.Name) && !n.IsSteady }
-	if slices.ContainsFunc(s.Nodes, hasFailed) {
+	hadToLetGo := func(n Node) bool { return slices.Contains(former, n.Name) && (!n.IsSteady || s.shouldYield(n)) }
+	if slices.ContainsFunc(s.Nodes, hadToLetGo) {
 		m.excusedUntil = now.Add(excuseTime)
 	}
 	knowsFormer := len(former) > 0 && now.Sub(m.lastAt) <= maxAge

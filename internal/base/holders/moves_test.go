@@ -23,6 +23,9 @@ func TestMoves_countsOnlyTakeoversFromAHealthyHolder(t *testing.T) {
 		"two successors at once":       {"Hbb -bH +ubH", 0},
 		"a rolling restart":            {"Hbb +-Hb uHb buH bbH +bH-", 0},
 		"an excuse ends":               {"Hbb abH abH abH +aHb", 1},
+		"the holder lacks MQTT":        {"Nrn +nMn", 0},
+		"a site without MQTT":          {"Nnn +nNn", 1},
+		"a takeover without MQTT":      {"Mnn +MNn", 1},
 		"the switch of a single node":  {"-H +-H", 0},
 	} {
 		var m Moves

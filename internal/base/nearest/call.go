@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"edged/internal/admin"
+	"edged/internal/base/sharedaddr"
 	"edged/record"
 )
 
@@ -24,6 +25,10 @@ type Checked struct {
 	WatchesShared bool `json:"watches_shared,omitempty"`
 	// ClosedAtShared has the settings that bind a listener to another address than the shared one.
 	ClosedAtShared []string `json:"closed_at_shared,omitempty"`
+	// SharedMQTT says whether the node serves MQTT at the shared address.
+	SharedMQTT sharedaddr.MQTT `json:"shared_mqtt,omitempty"`
+	// SharedReady is true if the node is ready to hold the shared address. Release 0.10 does not say.
+	SharedReady bool `json:"shared_ready,omitempty"`
 	// SharedUncertified is true if the node has a certificate, and that does not name the shared address.
 	SharedUncertified bool `json:"shared_uncertified,omitempty"`
 }

@@ -44,6 +44,8 @@ const (
 // Report is what a node tells its holder. The names of its fields are protocol.
 type Report struct {
 	State State `json:"state"`
+	// MQTT lowers the rank of a ready node if it is lacking. A holder of release 0.10 ignores the field.
+	MQTT MQTT `json:"mqtt,omitempty"`
 	// Missing is the number of other nodes that this node does not reach. They may hold the address too.
 	Missing int `json:"missing"`
 	// Tickle has connections of a former holder, whose clients are to connect again; see package tickle.

@@ -51,6 +51,8 @@ type Config struct {
 	AdvertisedIP func() string
 	KafkaPort    func() uint16
 	IsOwnAddr    func(hostPort string) bool
+	// SharedMQTT says whether this node serves MQTT at the address of its lease.
+	SharedMQTT func() sharedaddr.MQTT
 	// Relay opens a connection to the native port of another node, for a client.
 	Relay func(context.Context, record.NodeID) (net.Conn, error)
 	// NetworkChanges returns a channel with a token for each change of the machine's network, or nil.

@@ -10,6 +10,7 @@ import (
 	"edged/internal/base/finding"
 	"edged/internal/base/holders"
 	"edged/internal/base/nearest"
+	"edged/internal/base/sharedaddr"
 	"edged/internal/rpc"
 	"edged/metadata"
 	"edged/record"
@@ -33,6 +34,9 @@ type holding struct {
 	IsOutside bool
 	IsSteady  bool
 	Takeovers int32
+	// Release 0.10 does not send these fields of holders.Node.
+	IsReady bool
+	MQTT    sharedaddr.MQTT
 }
 
 // holderWatch is what a node knows about the holders of its shared address.
@@ -57,18 +61,29 @@ func (g *Guide) handleHolding(_ context.Context, text string) (holding, error) {
 	if err != nil {
 		return holding{}, err
 	}
-	holds := slices.ContainsFunc(own, func(a nearest.Address) bool { return a.Prefix.Addr() == addr })
-	answer := holding{TakesPart: g.Shared.Get() == addr, Holds: holds, Connected: g.View.Up()}
+	answer := holding{TakesPart: g.Shared.Get() == addr, Holds: has(own, addr), Connected: g.View.Up()}
 	if !answer.TakesPart {
 		return answer, nil
 	}
 	answer.IsOutside = isOutside(own, addr)
+	answer.MQTT = g.SharedMQTT()
 
 	g.watch.mu.Lock()
 	defer g.watch.mu.Unlock()
-	answer.IsSteady = !g.watch.readySince.IsZero() && time.Since(g.watch.readySince) >= holders.SteadyAfter
+	answer.IsReady = !g.watch.readySince.IsZero()
+	answer.IsSteady = answer.IsReady && time.Since(g.watch.readySince) >= holders.SteadyAfter
 	answer.Takeovers = g.watch.moves.Takeovers(time.Now())
 	return answer, nil
+}
+
+func has(own []nearest.Address, addr netip.Addr) bool {
+	return slices.ContainsFunc(own, func(a nearest.Address) bool { return a.Prefix.Addr() == addr })
+}
+
+// Holds reports whether this machine is known to have the leased address.
+func (g *Guide) Holds() bool {
+	own, err := MachineAddresses()
+	return err == nil && has(own, g.Shared.Get())
 }
 
 func isOutside(own []nearest.Address, addr netip.Addr) bool {
@@ -156,6 +171,8 @@ func surveyed(nodes []*metadata.Node, answers []*holding) []holders.Node {
 			entry.Contact = holders.Answered
 			entry.TakesPart = answer.TakesPart
 			entry.IsOutside = answer.IsOutside
+			entry.IsReady = answer.IsReady
+			entry.MQTT = answer.MQTT
 			entry.IsSteady = answer.IsSteady
 			entry.Takeovers = answer.Takeovers
 			entry.Holds = answer.Holds && (answer.TakesPart || !hostsWithLease[node.Host])
