@@ -103,6 +103,9 @@ func (n *Node) describeSelf() wire.NodeDescription {
 
 // describeReplicas adds the replicas of this node.
 func (n *Node) describeReplicas(d *wire.NodeDescription, h *partition.Host) {
+	if part := h.Lookup(record.MetadataGroup); part != nil && part.View().Role == partition.RoleDamaged {
+		d.OutOfService++
+	}
 	for _, held := range n.view.Picture().ReplicasOn(d.ID) {
 		part := h.Lookup(held.Partition.Group)
 		if part == nil {
@@ -112,6 +115,9 @@ func (n *Node) describeReplicas(d *wire.NodeDescription, h *partition.Host) {
 		np := wire.NodePartition{
 			Topic: held.Topic.Name, Partition: held.Number, Role: v.Role.String(), Leader: v.Leader, Epoch: v.Epoch,
 			LogStart: part.LogStart(), HighWatermark: part.HighWatermark(),
+		}
+		if v.Role == partition.RoleDamaged {
+			d.OutOfService++
 		}
 		np.Bytes, np.BytesPerDay = n.retention.Size(part.Group)
 		switch {

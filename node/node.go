@@ -175,7 +175,9 @@ type Node struct {
 	janitor   janitor
 	forwarded late.Awaited // proposals that wait for the leader
 	health    health
-	shutdown  shutdownState
+
+	zoneForecast atomic.Pointer[zoneForecast] // the latest that a status has made
+	shutdown     shutdownState
 
 	absences timeline.Absences // The timeline of the leaders is unknown where this node was cut off.
 }

@@ -46,6 +46,8 @@ type Site struct {
 	Groups   []Group   `json:"groups"`
 	Events   []Event   `json:"events"`        // of the node that answers, newest first
 	Pair     wire.Pair `json:"pair,omitzero"` // of a cluster in which two nodes hold the records
+	// Outlasts says which failures a site with three or more nodes for records outlasts.
+	Outlasts wire.Outlasts `json:"outlasts,omitzero"`
 	// Findings has the troubles of Sentence and More in a form for programs.
 	Findings []wire.Finding `json:"findings"`
 
@@ -223,6 +225,7 @@ func ask(ctx context.Context, a client.Admin, n wire.Node) *judge.Answer {
 func (s *Site) summarize(facts judge.Facts) {
 	s.Findings = judge.Troubles(judge.Cluster(facts))
 	s.Pair = facts.CheckedPair()
+	s.Outlasts = facts.CheckedOutlasts()
 	s.Nodes = make([]Node, len(facts.Metadata.Nodes))
 	for i, n := range facts.Metadata.Nodes {
 		s.Nodes[i] = s.node(n, facts)

@@ -58,6 +58,7 @@ var ownersChoice = cover{reason: "The finding describes the site's setup, which 
 var clusterCodes = map[string]cover{
 	"broken_link":        {alert: "EdgedPeerAway"},
 	"clock_skew":         {reason: "No single node knows it. An unsynchronised clock raises EdgedClockNotTrusted."},
+	"depends_on_zone":    ownersChoice,
 	"internal_unwell":    {alert: "EdgedUnderReplicated"},
 	"leaderless":         {alert: "EdgedPartitionWithoutLeader"},
 	"lock_differs":       ownersChoice,

@@ -87,6 +87,7 @@ var checkNames = map[finding.Code]string{
 	finding.BackupStopped:    "backup",
 	finding.BrokenLink:       "network",
 	finding.ClockSkew:        "skew",
+	finding.DependsOnZone:    "zones",
 	finding.DiskFull:         "disk",
 	finding.DiskStalled:      "disk",
 	finding.InternalUnwell:   "partitions",
@@ -307,6 +308,7 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	checkVersions(f, seen)
 	checkAutoCreate(f, seen, names)
 	checkQuorum(f, st, md.Nodes, names)
+	checkOutlasts(ctx, f, cl, doctorFacts(st, md, seen).CheckedOutlasts())
 	return nil
 }
 

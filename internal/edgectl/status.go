@@ -126,6 +126,7 @@ func status(c *cli.Context) error {
 		facts := statusFacts(st, md, described)
 		facts.Answers[node.ID] = judge.Answer{Description: node}
 		st.Pair = facts.CheckedPair()
+		st.Outlasts = facts.CheckedOutlasts()
 		found := judge.Troubles(judge.Cluster(facts))
 		disks := diskProblems(described)
 		reaches, dead := keep.Lines(ctx, cl), deadDevices(ctx, cl)
@@ -148,6 +149,9 @@ func status(c *cli.Context) error {
 		}
 		if st.Pair.Text != "" {
 			t.row("two nodes", st.Pair.Text)
+		}
+		if st.Outlasts.Text != "" {
+			t.row("outlasts", st.Outlasts.Text)
 		}
 		if unfinished != nil {
 			t.row("upgrade", unfinished.Summary())

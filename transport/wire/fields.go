@@ -235,6 +235,7 @@ func (m *Status) walk(w *walker) {
 	w.nested(&m.Pair)
 	num(w, &m.Electing)
 	w.boolean(&m.MetadataElecting)
+	w.nested(&m.Outlasts)
 }
 
 func (m *RemoveNodeRequest) walk(w *walker) {
@@ -292,6 +293,7 @@ func (m *NodeDescription) walk(w *walker) {
 	w.str(&m.KafkaAutoCreate)
 	w.str(&m.CrashFile)
 	num(w, &m.CrashedAtMs)
+	num(w, &m.OutOfService)
 }
 
 // findingMessage makes a Message of Finding, which another package defines.

@@ -386,6 +386,8 @@ type Status struct {
 	// command. MetadataElecting says the same of a metadata without a leader. An older node sends neither.
 	Electing         int32 `json:"electing,omitempty"`
 	MetadataElecting bool  `json:"metadata_electing,omitempty"`
+	// Outlasts says which failures the site outlasts. An older node does not send it.
+	Outlasts Outlasts `json:"outlasts,omitzero"`
 }
 
 // RemoveNodeRequest removes a node from the cluster permanently. A repeated request continues the removal.
@@ -452,6 +454,9 @@ type NodeDescription struct {
 	// CrashFile is the path of the report of the node's last crash, or empty. CrashedAtMs is the Unix time of that crash.
 	CrashFile   string `json:"crash_file,omitempty"`
 	CrashedAtMs int64  `json:"crashed_at_ms,omitempty"`
+	// OutOfService counts the replicas here that are damaged or have diverged, also that of the metadata and those of
+	// topics that the user may not see. An older node sends 0.
+	OutOfService int32 `json:"replicas_out_of_service,omitempty"`
 }
 
 // Finding is a trouble in a form for programs. Its fields are Code, Node, Severity ("ok", "warning" or "failure"), What

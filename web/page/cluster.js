@@ -1,5 +1,5 @@
 // The cluster's nodes, lock, topics, groups and events.
-import {$, bytes, count, duration, lagOf, make, number, retention, row, setChildren, setItems, when, wrap} from "./text.js";
+import {$, bytes, count, duration, lagOf, make, number, retention, row, setChildren, setItems, setText, when, wrap} from "./text.js";
 import {topicLink} from "./address.js";
 import {explained, withCode} from "./advice.js";
 
@@ -21,6 +21,8 @@ $("all").onclick = () => { allNodes = true; show(last) };
 
 function show(c) {
   for (const part of ["nodes", "groups", "events"]) $(part).closest("section").hidden = !c[part].length;
+  $("outlasts").hidden = !c.outlasts;
+  setText($("outlasts"), c.outlasts ? c.outlasts.text.replace(/^./, first => first.toUpperCase()) + "." : "");
   const wear = c.nodes.some(n => n.disk_wear_days >= 0), ill = n => !n.up || n.problems.length > 0;
   document.querySelector(".wear").hidden = !wear;
   let nodes = c.nodes;

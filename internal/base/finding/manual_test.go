@@ -31,6 +31,7 @@ var remedies = map[Code]string{
 	"clone":      "Stop the machine with the [copied card](repair.md#copied-or-restored-card).",
 	"damage": "A cluster repairs itself. [Repair a single " +
 		"node](repair.md#a-single-nodes-data-is-damaged). Then replace the card.",
+	"depends_on_zone":  "Run `edgectl node rebalance`. See [what a site outlasts](operate.md#what-a-site-outlasts).",
 	"devices_behind":   "[Wait](devices.md#limits-and-corner-cases).",
 	"disk_full":        "[Free space](board.md#disk-space), or lower a size limit.",
 	"disk_lost_writes": "Replace the card.",
