@@ -76,7 +76,7 @@ var arrows = []arrow{
 		why: "it asks the cluster as any client does"},
 	{pkg: "site", may: []string{"internal/data/lag", "internal/data/positions",
 		"internal/cluster/judge", "client", "transport/wire", "record", "units"},
-		why: "it asks the cluster as any client does"},
+		tests: []string{"rights"}, why: "it asks the cluster as any client does"},
 	{pkg: "web", may: []string{"internal/history/opentsdb", "internal/history/series", "internal/history/summary",
 		"internal/history/devices", "internal/access/permit", "internal/logs", "internal/history/fields",
 		"internal/history/sheet", "internal/history/keys", "internal/progress", "internal/fair", "rights", "login",
