@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -134,7 +135,7 @@ func (ms *members) checkLocked(name string, m Meta) error {
 		return fmt.Errorf("it is of cluster %v, this node of %v", m.Cluster, self.Cluster)
 	case m.Node == self.Node && (m.Instance != self.Instance || m.BootCounter > self.BootCounter || m.BootCounter == self.BootCounter && m.Boot != self.Boot):
 		ms.twinLocked(fmt.Sprintf("instance %v with boot counter %d", m.Instance, m.BootCounter))
-		return fmt.Errorf("it lives under this node's id %d", self.Node)
+		return errors.New("it lives under this node's id")
 	case ms.mu.names[name] == nil && !ms.roomLocked():
 		return fmt.Errorf("%d members are known already", len(ms.mu.names))
 	}

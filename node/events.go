@@ -7,6 +7,7 @@ import (
 
 	"edged/internal/base/subject"
 	"edged/internal/events"
+	"edged/node/cluster"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -59,3 +60,9 @@ func (b *base) infoEvent(kind, text string)              { b.eventLog().Info(kin
 
 // plainEvent adds an event that names no topic or device, so every user who may see the cluster may read it.
 func (b *base) plainEvent(kind, text string) { b.board.Events.AddAbout(kind, text, subject.None()) }
+
+// memberText names a node in an event about membership. The text keeps the id, because another node may get the name
+// later, and a command finds a removed node only by its id. The page and edgectl show the name.
+func (n *Node) memberText(id record.NodeID) string {
+	return cluster.NamesIn(n.view.Picture()).WithID(id)
+}

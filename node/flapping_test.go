@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -48,7 +49,8 @@ func TestFlapping_aCardThatStallsFiveTimesIsAFinding(t *testing.T) {
 		for _, e := range events {
 			texts += e.Text + "\n"
 		}
-		if strings.Contains(texts, "this node") || !strings.Contains(texts, slow.cfg.NodeName+" gave up") {
+		name := fmt.Sprintf("%s (%d)", slow.cfg.NodeName, slow.view.Self()) // All nodes have the same name.
+		if strings.Contains(texts, "this node") || !strings.Contains(texts, name+" gave up") {
 			t.Errorf("the events do not name their node:\n%s", texts)
 		}
 	})

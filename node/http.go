@@ -115,7 +115,7 @@ func (n *Node) readyz(w http.ResponseWriter, _ *http.Request) {
 		err = errWitness
 	}
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		http.Error(w, n.nameNodes(err.Error()), http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ok")

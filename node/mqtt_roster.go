@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,7 +70,7 @@ func (n *Node) addAwaySessions(listing *roster.Listing, q roster.Query) {
 
 // rosterEntry completes the results of rosterOf for the listing. The report is empty if the member is missing.
 func (n *Node) rosterEntry(member *metadata.Node, report roster.Report, cause error) (roster.Node, roster.Report) {
-	name := cmp.Or(member.Name, n.view.NodeText(member.ID))
+	name := n.view.NodeText(member.ID)
 	node := roster.Node{ID: member.ID, Name: name, Listeners: []string{}}
 	if member.Witness {
 		node.Listeners = []string{name + " is a witness, which takes no MQTT clients."}

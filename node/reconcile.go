@@ -172,8 +172,9 @@ func (r *reconciler) reportRemoved(p *metadata.Picture) {
 		}
 	}
 	r.known = map[record.NodeID]string{}
+	names := cluster.NamesIn(p)
 	for _, node := range p.NodesSorted() {
-		r.known[node.ID] = r.n.view.NodeText(node.ID)
+		r.known[node.ID] = names.WithID(node.ID)
 	}
 }
 

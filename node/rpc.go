@@ -48,7 +48,7 @@ func (h peerHandler) PeerUp(id peer.Identity) {
 	if host := h.n.view.Host(); host != nil {
 		host.PeerUp(id.Node, id.Boot)
 	}
-	h.n.plainEvent(board.EventMembership, h.n.view.NodeText(id.Node)+" is connected")
+	h.n.plainEvent(board.EventMembership, h.n.memberText(id.Node)+" is connected")
 	h.n.health.refusals.forget(id.Node)
 	h.n.view.NodeConnected(id.Node)
 	h.n.resync.Connected(id.Node)
@@ -63,7 +63,7 @@ func (h peerHandler) PeerDown(node record.NodeID, boot record.BootID, refused bo
 	if host := h.n.view.Host(); host != nil {
 		host.PeerDown(node, boot, refused)
 	}
-	h.n.plainEvent(board.EventMembership, h.n.view.NodeText(node)+" is away")
+	h.n.plainEvent(board.EventMembership, h.n.memberText(node)+" is away")
 	h.n.view.NodeLost(node)
 	h.n.wake()
 }

@@ -12,6 +12,7 @@ import (
 	"edged/internal/base/late"
 	"edged/internal/cluster/timeline"
 	"edged/login"
+	"edged/node/cluster"
 	"edged/node/serve"
 	"edged/record"
 	"edged/web"
@@ -24,10 +25,13 @@ func (n *Node) openWeb() (err error) {
 		Bytes: n.memory.shared, Followers: n.memory.conns / 2, Logger: n.log, Stamps: n.stamps, Times: &n.times,
 		CheckClientWrite: serve.CheckClientWrite, Flush: n.mqtt.flush, LargestBatch: n.largestBatch,
 		ListDevices: n.listDevices, ChooseDevice: n.chooseDevice, Observer: n.observer, OtherTopics: n.otherTopics,
-		ListClients: n.listClients,
+		ListClients: n.listClients, NameNodes: n.nameNodes,
 	})
 	return err
 }
+
+// nameNodes puts names in place of the node ids in a text that the page may show.
+func (n *Node) nameNodes(text string) string { return cluster.NamesIn(n.view.Picture()).Replace(text) }
 
 // observer is web.Config.Observer.
 func (n *Node) observer() timeline.Observer {

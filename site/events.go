@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/cluster/judge"
 	"edged/transport/wire"
 )
 
@@ -22,6 +23,21 @@ func forOwner(events []wire.NodeEvent) []wire.NodeEvent {
 		kept = append(kept, e)
 	}
 	return kept
+}
+
+// withNames puts names in place of the node ids in events. Only the events about membership still have the name of a
+// node that was removed.
+func withNames(events []wire.NodeEvent, nodes []wire.Node) []wire.NodeEvent {
+	names := judge.NamesOf(nodes)
+	for _, e := range events {
+		if e.Kind == "membership" {
+			names.Learn(e.Text)
+		}
+	}
+	for i, e := range events {
+		events[i].Text = names.Replace(e.Text)
+	}
+	return events
 }
 
 // refusalKinds are the kinds of events that the page folds into one row.

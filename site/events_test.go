@@ -36,3 +36,22 @@ func TestNewest_refusalsHideNoOtherEvent(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestWithNames_alsoNamesANodeThatWasRemoved(t *testing.T) {
+	events := withNames([]wire.NodeEvent{
+		{Kind: "audit", Text: "removed node 5"},
+		{Kind: "membership", Text: "node 5 (shed) was permanently removed from the cluster"},
+		{Kind: "membership", Text: "node 6 (pi1) is away"},
+		{Kind: "audit", Text: "moved partition 0 of topic t to nodes 1, 2"},
+	}, []wire.Node{{ID: 1, Name: "pi1"}, {ID: 2, Name: "pi2"}})
+	for i, want := range []string{
+		"removed shed",
+		"shed was permanently removed from the cluster",
+		"pi1 (6) is away",
+		"moved partition 0 of topic t to nodes pi1 (1), pi2",
+	} {
+		if events[i].Text != want {
+			t.Errorf("the page says %q, not %q", events[i].Text, want)
+		}
+	}
+}

@@ -114,7 +114,6 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 		return nil, err
 	}
 	s := &Site{Cluster: st.Cluster, More: []string{}, Topics: []Topic{}, Groups: []Group{}, Events: []Event{}}
-	names := judge.NamesOf(md.Nodes)
 	answers := make([]*judge.Answer, len(md.Nodes))
 	var asked errgroup.Group
 	asked.SetLimit(maxConcurrentRequests)
@@ -152,10 +151,10 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	s.lags, _ = positions.Groups(ctx, a, md, maxGroups, func(string) bool { return true })
 	s.Groups = sumUp(s.lags)
 	if events, err := allEvents(ctx, a); err == nil {
-		events = forOwner(events)
+		events = withNames(forOwner(events), md.Nodes)
 		slices.Reverse(events)
 		for _, e := range newest(events) {
-			s.Events = append(s.Events, Event{e.At, e.Kind, names.Replace(e.Text)})
+			s.Events = append(s.Events, Event{e.At, e.Kind, e.Text})
 			s.about = append(s.about, e.About)
 		}
 	}

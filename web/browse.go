@@ -195,7 +195,7 @@ func (b *browser) writePage(ctx context.Context, oldest bool) {
 	}
 	if len(b.searches) > 0 {
 		if err := b.each(ctx, write, b.noteGap); err != nil {
-			b.page.Error = err.Error()
+			b.page.Error = b.s.errorText(err)
 		}
 	}
 	b.place(!oldest && count >= pageRecords)

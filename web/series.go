@@ -97,7 +97,7 @@ func (s *Server) series(w http.ResponseWriter, r *http.Request) {
 	case !begun:
 		s.fail(w, asked.Topic, err)
 	default:
-		x.printf("{\"error\":%s}\n", marshal(err.Error()))
+		x.printf("{\"error\":%s}\n", marshal(s.errorText(err)))
 	}
 	x.throttle(x.sent(nil))
 }

@@ -88,6 +88,8 @@ type Config struct {
 	ChooseDevice func(context.Context, devices.Change) (devices.Chosen, error)
 	// Observer describes this node for the timeline of the leaders. nil: the timeline begins with the Server.
 	Observer func() timeline.Observer
+	// NameNodes, if set, puts names in place of the node ids in the text of an error. It must not block.
+	NameNodes func(text string) string
 	// Origins are other web sites whose pages may use this node, such as https://panel.example. A proxy may bring requests
 	// for their host names.
 	Origins []string
@@ -318,7 +320,15 @@ func (s *Server) fail(w http.ResponseWriter, topic string, err error) {
 		refuse(w, status, "%s", text)
 		return
 	}
-	refuse(w, status, "%v", err)
+	refuse(w, status, "%s", s.errorText(err))
+}
+
+// errorText returns the text of an error as the page shows it.
+func (s *Server) errorText(err error) string {
+	if s.cfg.NameNodes == nil {
+		return err.Error()
+	}
+	return s.cfg.NameNodes(err.Error())
 }
 
 // statusOf returns the status of an error. 503 means that nothing was written, 504 that it may have been.

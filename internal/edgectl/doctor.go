@@ -304,6 +304,9 @@ func checkCluster(c *cli.Context, f *findings, cl client.Admin) error {
 	checkAddresses(ctx, f, cl, seen)
 	checkGrowth(ctx, f, cl, seen)
 	checkRetention(ctx, f, cl)
+	for i, x := range f.all { // The checks above quote errors and warnings, in which nodes have written ids.
+		f.all[i].Finding = names.Named(x.Finding)
+	}
 	checkIdentities(f, md.Nodes, names)
 	checkVersions(f, seen)
 	checkAutoCreate(f, seen, names)

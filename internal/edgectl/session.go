@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/internal/cluster/judge"
+	"edged/internal/base/nodename"
 	"edged/terminal"
 	"edged/transport/secure"
 
@@ -84,7 +84,7 @@ func withNodes(
 	}
 	w.client = cl
 	err = fn(cl, cfg)
-	if err != nil && !c.Bool("json") && judge.MentionsNodes(err.Error()) {
+	if err != nil && !c.Bool("json") && nodename.Mentions(err.Error()) {
 		err = &namedError{askNames(c.Context, cl.Admin()).text(err.Error()), err}
 	}
 	if err != nil && local != nil {

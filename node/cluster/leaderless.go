@@ -96,10 +96,12 @@ func (v *View) checkAdvice(ids []record.NodeID) string {
 	return "check that " + v.nodeTexts(ids) + " are running and reachable"
 }
 
+// nodeTexts names nodes in an error for clients, which know a node by its id. The page and edgectl show only the name.
 func (v *View) nodeTexts(ids []record.NodeID) string {
+	names := NamesIn(v.Picture())
 	var out []string
 	for _, id := range ids {
-		out = append(out, v.NodeText(id))
+		out = append(out, names.WithID(id))
 	}
 	return strings.Join(out, ", ")
 }

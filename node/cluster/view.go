@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/gossip"
+	"edged/internal/base/nodename"
 	"edged/internal/base/subject"
 	"edged/metadata"
 	"edged/partition"
@@ -145,12 +146,16 @@ func (v *View) Await(ctx context.Context, ok func(*metadata.Picture) bool) error
 	return nil
 }
 
-// NodeText names a node for people.
-func (v *View) NodeText(id record.NodeID) string {
-	if node := v.Picture().Node(id); node != nil && node.Name != "" {
-		return fmt.Sprintf("node %d (%s)", id, node.Name)
+// NodeText names a node for people: by its name, and by its id only if the name is unknown or ambiguous.
+func (v *View) NodeText(id record.NodeID) string { return NamesIn(v.Picture()).Of(id) }
+
+// NamesIn returns the names of a picture's nodes.
+func NamesIn(p *metadata.Picture) nodename.Book {
+	names := nodename.Book{}
+	for _, node := range p.NodesSorted() {
+		names[node.ID] = node.Name
 	}
-	return fmt.Sprintf("node %d", id)
+	return names
 }
 
 // Named reports whether GroupText has a name for a group.

@@ -6,6 +6,7 @@ import (
 
 	"edged/internal/base/quorum"
 	"edged/metadata"
+	"edged/node/cluster"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -44,6 +45,7 @@ func describePair(s pairState) wire.Pair {
 	if !slices.Contains(voters, s.first.ID) {
 		s.first, s.second = s.second, s.first
 	}
+	s.first, s.second = s.node(s.first.ID), s.node(s.second.ID)
 	out := wire.Pair{
 		First: s.first.ID, Second: s.second.ID, OneDisk: int32(p.Behind(s.first.ID) + p.Behind(s.second.ID)),
 		FirstMayFail: s.goesOnAlone(s.second, s.first), SecondMayFail: s.goesOnAlone(s.first, s.second),
@@ -58,6 +60,17 @@ func describePair(s pairState) wire.Pair {
 		out.Text = fmt.Sprintf("Topics with replication 1 stop with their node (%s). %s", units.Count(single, "partition"), out.Text)
 	}
 	return out
+}
+
+// node returns a copy of a node whose Name is what texts call the node, or nil if the node is not known.
+func (s pairState) node(id record.NodeID) *metadata.Node {
+	known := s.p.Node(id)
+	if known == nil {
+		return nil
+	}
+	called := *known
+	called.Name = cluster.NamesIn(s.p).Of(id)
+	return &called
 }
 
 // lender returns the connected node whose vote is on its way to the other node or back, nil if there is none. Both vote
@@ -98,7 +111,7 @@ func (s pairState) trouble() string {
 		}
 	}
 	for _, id := range s.voters {
-		if n := s.p.Node(id); n != nil && !s.up[id] {
+		if n := s.node(id); n != nil && !s.up[id] {
 			return fmt.Sprintf("The witness %s is away. Check that it is running and reachable before you stop %s or %s.",
 				n.Name, s.first.Name, s.second.Name)
 		}
@@ -119,7 +132,7 @@ func (s pairState) alone(n, away *metadata.Node) string {
 	case s.p.IsWitness(s.self) && (!led || s.p.Behind(away.ID)+s.p.Behind(n.ID) == 0):
 		// Nothing shows that the two have lost each other.
 		return fmt.Sprintf("The witness %s has no connection with %s. Check that %[2]s is running and reachable. Do not stop %s.",
-			s.p.Node(s.self).Name, away.Name, n.Name)
+			s.node(s.self).Name, away.Name, n.Name)
 	case !s.goesOnAlone(n, away):
 		return s.waits(n, away)
 	case !led:
@@ -136,7 +149,7 @@ func (s pairState) waits(n, away *metadata.Node) string {
 	if s.p.Behind(n.ID) > 0 {
 		text = fmt.Sprintf("%s waits for %s, which may have newer records.", n.Name, away.Name)
 	} else if i := slices.IndexFunc(s.voters, s.p.IsWitness); i >= 0 && !s.up[s.voters[i]] {
-		missing += " or the witness " + s.p.Node(s.voters[i]).Name
+		missing += " or the witness " + s.node(s.voters[i]).Name
 		text, lost = n.Name+" waits for a second vote.", "both are"
 	}
 	if s.p.Behind(away.ID) > 0 {
@@ -144,7 +157,8 @@ func (s pairState) waits(n, away *metadata.Node) string {
 	}
 	command := "edgectl node recover"
 	if s.decidesWithout(away.ID) {
-		command = fmt.Sprintf("edgectl node remove --force %s, and then edgectl node recover", away.Name)
+		argument := cluster.NamesIn(s.p).Argument(away.ID)
+		command = fmt.Sprintf("edgectl node remove --force %s, and then edgectl node recover", argument)
 	}
 	return fmt.Sprintf("%s Check that %s is running and reachable. If %s permanently lost, run on %s: %s",
 		text, missing, lost, n.Name, command)

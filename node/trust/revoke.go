@@ -14,6 +14,7 @@ import (
 
 	"edged/internal/access/ledger"
 	"edged/metadata"
+	"edged/node/cluster"
 	"edged/record"
 	"edged/transport/secure"
 	"edged/transport/wire"
@@ -234,7 +235,7 @@ func (tr *Trust) lockedOutBy(cert metadata.RevokedCertificate, all map[record.No
 	r := metadata.Revocations{Certificates: []metadata.RevokedCertificate{cert}}
 	for id, c := range all {
 		if r.Revokes(c.Name, c.Until, c.Sum) {
-			hit = append(hit, tr.View.NodeText(id))
+			hit = append(hit, cluster.NamesIn(tr.View.Picture()).WithID(id))
 		}
 	}
 	slices.Sort(hit)

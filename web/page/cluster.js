@@ -2,6 +2,7 @@
 import {$, bytes, count, duration, lagOf, make, number, retention, row, setChildren, setItems, setText, when, wrap} from "./text.js";
 import {topicLink} from "./address.js";
 import {explained, withCode} from "./advice.js";
+import {nameOf} from "./replicas.js";
 
 const most = 20, mostNodes = 12;
 let last = null, before = null;
@@ -25,7 +26,7 @@ function show(c) {
   setText($("outlasts"), c.outlasts ? c.outlasts.text.replace(/^./, first => first.toUpperCase()) + "." : "");
   const wear = c.nodes.some(n => n.disk_wear_days >= 0), ill = n => !n.up || n.problems.length > 0;
   document.querySelector(".wear").hidden = !wear;
-  let nodes = c.nodes;
+  let nodes = c.nodes.map(n => ({...n, name: nameOf(c.nodes, n.id)}));
   $("others").hidden = allNodes || nodes.length <= mostNodes;
   $("all").textContent = "Show all " + nodes.length + " nodes";
   let room = mostNodes - nodes.filter(ill).length;
@@ -53,7 +54,7 @@ const isRefusal = event => ["sign-in", "refusal", "limit", "missing"].includes(e
 
 // A client that is refused tries again and again, so all refusals share one row.
 function events(c) {
-  const self = c.nodes.find(n => n.id === c.node)?.name;
+  const self = nameOf(c.nodes, c.node);
   const line = (tag, at, text) => wrap(tag, make("time", when(at)), make("bdi", self, "tag"), " ", make("span", text));
   const item = e => line("li", e.at, e.text);
   const refusals = c.events.filter(isRefusal), items = c.events.filter(e => !isRefusal(e)).map(item);

@@ -1,7 +1,7 @@
 // The map of the leaders: nodes across, partitions down. Many partitions fold by topic, the unwell ones first.
 import {$, button, count, make, number, row, setChildren, setItems, wrap} from "./text.js";
 import {topicLink} from "./address.js";
-import {colourOf, hasLeader, isOwn, stateOf, states, symbol, trouble} from "./replicas.js";
+import {colourOf, hasLeader, isOwn, nameOf, stateOf, states, symbol, trouble} from "./replicas.js";
 
 const mostUnfolded = 24, firstRows = 16, moreRows = 100;
 // No topic has these names.
@@ -28,7 +28,7 @@ export function showMap(answer) {
 function heading(node) {
   const leads = seen.partitions.filter(p => p.leader === node.id).length;
   const role = node.witness ? "witness" : "leads " + number(leads);
-  const th = wrap("th", make("b", node.name), make("small", node.up ? role : "away"));
+  const th = wrap("th", make("b", nameOf(seen.nodes, node.id)), make("small", node.up ? role : "away"));
   th.scope = "col";
   th.className = node.up ? colourOf(seen.nodes, node.id) : "gone";
   if (node.id === seen.node) th.append(tag("answers", "This page shows the view of this node"));

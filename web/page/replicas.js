@@ -29,5 +29,10 @@ export const lacksReplica = partition => partition.in_sync.length < partition.re
 // trouble orders partitions: 2 without a leader, 1 with a replica that is behind or away, 0 if all is well.
 export const trouble = partition => hasLeader(partition) ? Number(lacksReplica(partition)) : 2;
 
-export const nameOf = (nodes, id) => nodes.find(n => n.id === id)?.name ?? "node " + id;
+// nameOf adds the id of a node only if its name is unknown or ambiguous.
+export function nameOf(nodes, id) {
+  const name = nodes.find(n => n.id === id)?.name;
+  if (!name) return "node " + id;
+  return nodes.some(n => n.name === name && n.id !== id) ? `${name} (${id})` : name;
+}
 export const colourOf = (nodes, id) => "colour" + nodes.findIndex(n => n.id === id) % colours;

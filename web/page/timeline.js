@@ -65,7 +65,8 @@ function drawLanes(lanes, from) {
     return e;
   }));
   setChildren($("axis"), [when(from), when((from + seen.now) / 2), "now"].map(text => make("span", text)));
-  const nodes = seen.nodes.filter(n => !n.witness).map(n => make("span", n.name, colourOf(seen.nodes, n.id)));
+  const nodes = seen.nodes.filter(n => !n.witness)
+    .map(n => make("span", nameOf(seen.nodes, n.id), colourOf(seen.nodes, n.id)));
   const legend = {...words, gap: "silent or no leader"};
   const states = Object.entries(legend).map(([state, text]) => make("span", text, state));
   setChildren($("timeline-legend"), [...nodes, ...states]);

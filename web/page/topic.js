@@ -92,7 +92,8 @@ function partitionRow(p) {
   leader.append(hasLeader(p) ? symbol("leader", nameOf(topic.nodes, p.leader)) : make("b", "none", "bad"));
   const followers = topic.nodes.filter(n => n.id !== p.leader && stateOf(p, n)).map(n => {
     const state = stateOf(p, n);
-    return symbol(state, state === "in sync" ? n.name : n.name + " " + state);
+    const name = nameOf(topic.nodes, n.id);
+    return symbol(state, state === "in sync" ? name : name + " " + state);
   });
   return row(p.partition, wrap("td", topicLink(at.topic, String(p.partition), p.partition)), leader,
     wrap("td", ...followers), figure(p.epoch, "n wide"), figure(p.log_start, "n wide"), figure(p.log_end));

@@ -22,7 +22,7 @@ func (c *cluster) backup() (all []finding.Finding) {
 	for _, f := range latest.Findings {
 		if isAboutBackup(f) {
 			f.Node = record.NoNode
-			all = append(all, f)
+			all = append(all, c.names.Named(f))
 		}
 	}
 	return all

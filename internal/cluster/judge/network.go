@@ -113,7 +113,7 @@ func (c *cluster) probe(from record.NodeID, r wire.Reach) []finding.Finding {
 	skew := time.Duration(r.SkewMs) * time.Millisecond
 	switch {
 	case !r.Up:
-		what := fmt.Sprintf("cannot reach %s at %s (%s): %s", to, r.Addr, r.Protocol, r.Problem)
+		what := fmt.Sprintf("cannot reach %s at %s (%s): %s", to, r.Addr, r.Protocol, c.names.Replace(r.Problem))
 		return one(finding.Network, from, finding.Failure, what, probeAdvice(causeOf(r), to))
 	case roundTrip > slowProbe:
 		what := fmt.Sprintf("%s takes %v to answer (%s)", to, roundTrip, r.Protocol)

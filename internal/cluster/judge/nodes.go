@@ -157,8 +157,7 @@ func (c *cluster) reportOf(id record.NodeID) []finding.Finding {
 	for i := range all {
 		f := &all[i]
 		f.Node = id
-		f.What = c.names.Replace(f.What)
-		f.Do = c.names.Replace(f.Do)
+		*f = c.names.Named(*f)
 		if f.Do == "" {
 			f.Do = diskAdvice[f.Code]
 		}

@@ -19,10 +19,7 @@ func CheckPair(pair wire.Pair, nodes []wire.Node, described []wire.NodeDescripti
 			return d.ID == from && lacksConnection(d, to)
 		})
 	}
-	names := map[record.NodeID]string{}
-	for _, n := range nodes {
-		names[n.ID] = n.Name
-	}
+	names := NamesOf(nodes)
 	for _, w := range nodes {
 		if !w.Witness || !w.Alive {
 			continue
@@ -37,7 +34,7 @@ func CheckPair(pair wire.Pair, nodes []wire.Node, described []wire.NodeDescripti
 			pair.SecondMayFail = pair.SecondMayFail && other != pair.Second
 			pair.Text = fmt.Sprintf(
 				"%s has no connection with the witness %s. Check the network between them. Do not stop %s.",
-				names[cut], w.Name, names[other])
+				names.Of(cut), names.Of(w.ID), names.Of(other))
 		}
 	}
 	return pair

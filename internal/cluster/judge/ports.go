@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/nodename"
 	"edged/transport/wire"
 )
 
@@ -16,11 +17,15 @@ const maxPortsNamed = 6
 // closed network port.
 func OpenPorts(nodes []wire.NodeDescription) (text, do string) {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(d wire.NodeDescription) bool { return len(d.Ports) == 0 })
+	names := nodename.Book{}
+	for _, d := range nodes {
+		names[d.ID] = d.Name
+	}
 	name := func(d wire.NodeDescription, p wire.Port) string {
 		if len(nodes) == 1 {
 			return fmt.Sprintf("%s (port %d)", p.Protocol, p.Number)
 		}
-		return fmt.Sprintf("%s (port %d of %s)", p.Protocol, p.Number, d.Name)
+		return fmt.Sprintf("%s (port %d of %s)", p.Protocol, p.Number, names.Of(d.ID))
 	}
 	var closed wire.Port
 	var closedName string

@@ -108,13 +108,7 @@ func (l *leadership) take(self record.NodeID, nameOf func(record.NodeID) string)
 
 // ReportLeadership makes one event of the changes since the last one.
 func (c *Controller) ReportLeadership() {
-	p := c.View.Picture()
-	changes := c.leadership.take(c.View.Self(), func(id record.NodeID) string {
-		if node := p.Node(id); node != nil && node.Name != "" {
-			return node.Name
-		}
-		return "node " + id.String()
-	})
+	changes := c.leadership.take(c.View.Self(), c.View.NodeText)
 	if len(changes) > 0 {
 		c.Events.Nameless().Add(board.EventLeader, "leaders changed: "+strings.Join(changes, "; "))
 	}

@@ -11,6 +11,7 @@ import (
 	"edged/internal/events"
 	"edged/internal/progress"
 	"edged/metadata"
+	"edged/node/cluster"
 	"edged/partition"
 	"edged/record"
 )
@@ -205,7 +206,8 @@ func (c *Controller) blockedRemovals(p *metadata.Picture, up map[record.NodeID]b
 		if c.cannotLeave(p, node, up) {
 			tasks = append(tasks, progress.Blocked{
 				Task: "the removal of " + c.View.NodeText(node.ID), Err: errNoDestination,
-				Advice: "add a node, lower the replication of the topics, or run: edgectl node remove --cancel " + node.Name,
+				Advice: "add a node, lower the replication of the topics, or run: edgectl node remove --cancel " +
+					cluster.NamesIn(p).Argument(node.ID),
 			})
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"edged/internal/cluster/lineage"
 	"edged/internal/data/stranded"
 	"edged/metadata"
+	"edged/node/cluster"
 	"edged/record"
 )
 
@@ -168,9 +169,4 @@ func holders(part *metadata.Partition) []record.ReplicaID {
 // name names a node for people.
 func (s *survey) name(id record.NodeID) string { return nameIn(s.picture, id) }
 
-func nameIn(p *metadata.Picture, id record.NodeID) string {
-	if n := p.Node(id); n != nil {
-		return n.Name
-	}
-	return "node " + id.String()
-}
+func nameIn(p *metadata.Picture, id record.NodeID) string { return cluster.NamesIn(p).Of(id) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/internal/admin"
+	"edged/internal/base/nodename"
 	"edged/record"
 	"edged/units"
 )
@@ -78,10 +79,14 @@ func (s State) left() (left time.Duration) {
 
 // obstacles names the nodes that keep the upgrade from finishing; "" if there are none.
 func (s State) obstacles() string {
+	names := nodename.Book{}
+	for _, n := range s.Nodes {
+		names[n.ID] = n.Name
+	}
 	var parts []string
 	for _, n := range s.Nodes {
 		if n.State != Upgraded {
-			parts = append(parts, n.Name+" is "+n.State)
+			parts = append(parts, names.Of(n.ID)+" is "+n.State)
 		}
 	}
 	return strings.Join(parts, ", ")
