@@ -9,6 +9,7 @@ import (
 	"edged/internal/dev/testrun"
 	"edged/record"
 	"edged/transport/mqtt"
+	"edged/transport/wire"
 )
 
 var mqttPartition = record.TopicPartition{Topic: mqtt.DefaultTopic}
@@ -144,6 +145,40 @@ func TestOutage_oneNodeOfThreeIsNone(t *testing.T) {
 			return nodes[0].view.AwayFor(nodes[2].view.Self()) > outageAfter
 		})
 		check()
+	})
+}
+
+// The node has no replica of the partition, so only the metadata tells it that the other replica continues alone.
+func TestOutage_oneOfTwoReplicasIsNoneOnAThirdNode(t *testing.T) {
+	slowTest(t)
+	virtual(t, func(t *testing.T) {
+		nodes := startCluster(t, 3)
+		connectPair(t, nodes[0], nodes[0])
+		twoReplicas := wire.AlterTopicRequest{Name: mqttPartition.Topic, Set: map[string]string{"replication": "2"}}
+		noErrors(t, nodes[0].Broker().AlterTopic(t.Context(), twoReplicas))
+		var third, holder *testNode
+		await(t, "one node has no replica", func() bool {
+			third = nil
+			for _, n := range nodes {
+				group := n.view.Picture().Topic(mqttPartition.Topic).Partitions[0].Group
+				if part := n.view.Host().Lookup(group); part == nil || len(part.View().Voters) == 0 {
+					third = n
+				} else {
+					holder = n
+				}
+			}
+			return third != nil
+		})
+		holder.stop()
+		await(t, "the holder is away", func() bool { return third.view.AwayFor(holder.view.Self()) > 3*outageAfter })
+		if err := third.outage(mqttPartition); err != nil {
+			t.Fatal(err)
+		}
+		button, _ := connectPair(t, third, third)
+		button.send(1, "on")
+		if code := button.ack(); code != 0 {
+			t.Errorf("PUBACK %#x", code)
+		}
 	})
 }
 

@@ -313,10 +313,7 @@ func (r moveRun) follow(moves []wire.Move, ours func(wire.Move) bool, result str
 		_, _ = fmt.Fprintf(out, "%s %s move, with %s to copy\n", units.Count(len(changes), "partition"), verb, bytesText(bytesLeft(moves)))
 	}
 	if waits {
-		if err := r.wait(moves, ours); err != nil {
-			return err
-		}
-		if err := r.checkArrived(moves); err != nil {
+		if err := r.awaitArrival(moves, ours); err != nil {
 			return err
 		}
 	}
@@ -337,6 +334,25 @@ func (r moveRun) follow(moves []wire.Move, ours func(wire.Move) bool, result str
 	return done(c, "to see the progress, type: edgectl partition moves")
 }
 
+// errStillLeaving means that a drained node is not empty yet, and that its drain goes on.
+var errStillLeaving = errors.New("the node is still leaving")
+
+// awaitArrival waits for the end of the moves, and checks their result. The nodes take turns in answering, so one node
+// may know of no more moves while another node still counts replicas.
+func (r moveRun) awaitArrival(moves []wire.Move, ours func(wire.Move) bool) error {
+	for {
+		if err := r.wait(moves, ours); err != nil {
+			return err
+		}
+		if err := r.checkArrived(moves); !errors.Is(err, errStillLeaving) {
+			return err
+		}
+		if !progress.Sleep(r.c.Context, firstMovePoll) {
+			return r.c.Context.Err()
+		}
+	}
+}
+
 // checkArrived returns an error if a requested move has ended elsewhere, or a drained node is not empty.
 func (r moveRun) checkArrived(moves []wire.Move) error {
 	ctx, cancel := context.WithTimeout(r.c.Context, r.c.Duration("timeout"))
@@ -353,6 +369,9 @@ func (r moveRun) checkArrived(moves []wire.Move) error {
 	}
 	for _, n := range md.Nodes {
 		if r.drained != nil && n.ID == r.drained.ID && n.Replicas+n.Internal > 0 {
+			if n.Leaving {
+				return errStillLeaving
+			}
 			return fmt.Errorf("node %s is not empty: its drain was cancelled meanwhile", r.names.of(n.ID))
 		}
 	}

@@ -23,6 +23,24 @@ func TestWaiting_saysNothingOfARedirect(t *testing.T) {
 	}
 }
 
+func TestWaiting_callsANodeByItsName(t *testing.T) {
+	addr, stop := serveFake(t)
+	defer stop()
+	cl, err := client.New(client.Config{Nodes: []string{addr}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cl.Close() }()
+	var said strings.Builder
+	w := &waiting{client: cl, out: &said}
+	for range 2 {
+		w.hint(errors.New("there is no connection (node 7)"))
+	}
+	if want := "edgectl: there is no connection (node pi1); still trying\n"; said.String() != want {
+		t.Errorf("edgectl says %q", said.String())
+	}
+}
+
 func TestDoctor_waitsBrieflyOnlyForANodeThatIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		unplugged := func(ctx context.Context, _ string) (net.Conn, error) {

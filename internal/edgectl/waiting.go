@@ -7,9 +7,11 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/client"
+	"edged/internal/base/nodename"
 	"edged/record"
 )
 
@@ -27,11 +29,11 @@ const quietTime = time.Second
 // waiting decides when to stop retrying a request to a node that is not in a cluster yet. At a terminal it also prints
 // why a command is still waiting.
 type waiting struct {
-	client   *client.Client // set before the first request
-	atOnce   bool           // give up even if the node has just started
-	out      io.Writer      // nil without a terminal
-	began    time.Time
-	hintOnce sync.Once
+	client    *client.Client // set before the first request
+	atOnce    bool           // give up even if the node has just started
+	out       io.Writer      // nil without a terminal
+	began     time.Time
+	hasHinted atomic.Bool
 
 	mu       sync.Mutex
 	lastText string
@@ -44,9 +46,7 @@ func (w *waiting) giveUp(err error) bool {
 		return false // A redirect is the usual way to a leader, and no reason to wait.
 	}
 	if took := time.Since(w.began); w.out != nil && took > quietTime && took < startTime {
-		w.hintOnce.Do(func() {
-			fmt.Fprintf(w.out, "edgectl: %s; still trying\n", strings.Join(strings.Fields(err.Error()), " "))
-		})
+		w.hint(err)
 	}
 	if !errors.Is(err, record.ErrNotReady) || isOnlyStarting(err) {
 		return false
@@ -61,6 +61,18 @@ func (w *waiting) giveUp(err error) bool {
 		return steady // There is no node that justStarted could ask.
 	}
 	return steady && (w.atOnce || !w.justStarted())
+}
+
+// hint says once why the command waits. Its request for the nodes' names may itself end up here.
+func (w *waiting) hint(err error) {
+	if w.hasHinted.Swap(true) {
+		return
+	}
+	text := strings.Join(strings.Fields(err.Error()), " ")
+	if nodename.Mentions(text) {
+		text = askNames(context.Background(), w.client.Admin()).text(text)
+	}
+	_, _ = fmt.Fprintf(w.out, "edgectl: %s; still trying\n", text)
 }
 
 func (w *waiting) justStarted() bool {

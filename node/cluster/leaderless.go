@@ -70,10 +70,13 @@ func (v *View) Voters(g record.GroupID) []record.NodeID {
 			return NodesOf(part.View().Voters)
 		}
 	}
-	if at, ok := v.Picture().Group(g); ok {
-		return NodesOf(at.Partition.VotersBeforeMove())
+	at, ok := v.Picture().Group(g)
+	if !ok {
+		return nil
 	}
-	return nil
+	// While one of two replicas continues alone, the stale replica has no vote.
+	isStale := func(r record.ReplicaID) bool { return r == at.Partition.Mark.Stale }
+	return NodesOf(slices.DeleteFunc(at.Partition.VotersBeforeMove(), isStale))
 }
 
 // disconnected returns those of the nodes that are not connected.
