@@ -48,7 +48,8 @@ func (l *layout) improve() bool {
 		for l.changed < most && l.spreadZones(s) {
 		}
 	}
-	for _, internal := range []bool{true, false} { // the cluster's own partitions are small, and would hide an empty node
+	// The cluster's own partitions are small, and would hide an empty node.
+	for _, internal := range []bool{true, false} {
 		for l.changed < most && l.evenCounts(internal) {
 		}
 	}

@@ -67,7 +67,8 @@ func TestStop_savesItsSmallFilesAtTheSameTimeAndThenMarksItselfClean(t *testing.
 		await(t, "the sync of "+name, func() bool { return disk.holds(name) })
 	}
 	// The devices' marks come before their tables, if a round has not saved those marks already.
-	await(t, "a sync of the devices", func() bool { return disk.holds("device-marks.json") || disk.holds("devices.json") })
+	holdsDevices := func() bool { return disk.holds("device-marks.json") || disk.holds("devices.json") }
+	await(t, "a sync of the devices", holdsDevices)
 	await(t, "the close of the store", func() bool { return n.store.Metrics().Groups == 0 })
 	if disk.holds("identity") {
 		t.Error("the stop is marked as clean before its files are saved")

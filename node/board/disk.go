@@ -2,6 +2,7 @@ package board
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,9 +18,9 @@ type Disk struct {
 	full     atomic.Bool
 
 	// slowSince has the beginnings of the slow syncs that are in progress, oldest first. The syncs of a log and of a
-	// data file may overlap. slowMu guards slowSince.
+	// data file may overlap. slowMu is held while the list is replaced. The pointer keeps Disk comparable.
 	slowMu    sync.Mutex
-	slowSince []time.Time
+	slowSince atomic.Pointer[[]time.Time]
 	slowSyncs atomic.Int64
 }
 
@@ -46,7 +47,7 @@ func (d *Disk) Full() bool { return d.full.Load() }
 func (d *Disk) SyncSlow() {
 	d.slowMu.Lock()
 	defer d.slowMu.Unlock()
-	d.slowSince = append(d.slowSince, time.Now())
+	d.slowSince.Store(new(append(slices.Clone(d.slowBeginnings()), time.Now())))
 	d.slowSyncs.Add(1)
 }
 
@@ -55,19 +56,25 @@ func (d *Disk) SyncSlow() {
 func (d *Disk) SyncDone() {
 	d.slowMu.Lock()
 	defer d.slowMu.Unlock()
-	if len(d.slowSince) > 0 {
-		d.slowSince = d.slowSince[1:]
+	if since := d.slowBeginnings(); len(since) > 0 {
+		d.slowSince.Store(new(since[1:]))
 	}
+}
+
+func (d *Disk) slowBeginnings() []time.Time {
+	if since := d.slowSince.Load(); since != nil {
+		return *since
+	}
+	return nil
 }
 
 // Stalled returns for how long the disk has not answered.
 func (d *Disk) Stalled() time.Duration {
-	d.slowMu.Lock()
-	defer d.slowMu.Unlock()
-	if len(d.slowSince) == 0 {
+	since := d.slowBeginnings()
+	if len(since) == 0 {
 		return 0
 	}
-	return time.Since(d.slowSince[0])
+	return time.Since(since[0])
 }
 
 // SlowSyncs returns how many syncs of the log took long.

@@ -50,7 +50,7 @@ const (
 const (
 	BrokenLink       Code = "broken_link"        // Two nodes run, and have no connection with each other.
 	ClockSkew        Code = "clock_skew"         // The clocks of two nodes differ.
-	DependsOnZone    Code = "depends_on_zone"    // Partitions would stop with one zone, and a rebalance would mend that.
+	DependsOnZone    Code = "depends_on_zone"    // Partitions would stop with one zone, which a rebalance mends.
 	InternalUnwell   Code = "internal_unwell"    // An internal partition lacks its leader or replicas.
 	Leaderless       Code = "leaderless"         // Partitions have no leader.
 	Network          Code = "network"            // A probe from one node to another fails or is slow.

@@ -63,7 +63,8 @@ func (c *cluster) leaderAdvice(onlyWaitsForElection bool) string {
 	case c.causeIsKnown() || c.pairHasAdvice():
 		return check
 	case onlyWaitsForElection:
-		return check + " The other nodes are enough for an election, which takes longer on slow cards. " + c.waitAdvice()
+		const enough = " The other nodes are enough for an election, which takes longer on slow cards. "
+		return check + enough + c.waitAdvice()
 	}
 	return check + " After a permanent loss, see: edgectl node recover --dry-run"
 }

@@ -80,7 +80,8 @@ func checkTheLine(w *world) {
 		}
 		healNetwork(w)
 		if again := s.awaitLine(); again != line {
-			w.fail(lawOutlasts, "the status said %q, and after the return of %v %q", line.Text, namesOf(cut), again.Text)
+			const text = "the status said %q, and after the return of %v %q"
+			w.fail(lawOutlasts, text, line.Text, namesOf(cut), again.Text)
 		}
 		if w.over() {
 			return
