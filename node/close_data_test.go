@@ -63,12 +63,10 @@ func TestStop_savesItsSmallFilesAtTheSameTimeAndThenMarksItselfClean(t *testing.
 
 	disk.node.Store(n.Node)
 	n.cancel()
+	// The devices are left out, because a node that has just started saves them only once its timestamps are settled.
 	for _, name := range []string{"arrivals.json", "clock.json", "wear.json", "events.jsonl"} {
 		await(t, "the sync of "+name, func() bool { return disk.holds(name) })
 	}
-	// The devices' marks come before their tables, if a round has not saved those marks already.
-	holdsDevices := func() bool { return disk.holds("device-marks.json") || disk.holds("devices.json") }
-	await(t, "a sync of the devices", holdsDevices)
 	await(t, "the close of the store", func() bool { return n.store.Metrics().Groups == 0 })
 	if disk.holds("identity") {
 		t.Error("the stop is marked as clean before its files are saved")

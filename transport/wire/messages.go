@@ -134,7 +134,8 @@ type Node struct {
 	Internal int32         `json:"internal"`          // partitions of the cluster's own topics that it holds; they are in no other count
 	Witness  bool          `json:"witness,omitempty"` // it votes on the metadata and holds no records
 	// Zone is the node's setting zone, as the metadata has it. In a NodeDescription, read that type's own Zone.
-	Zone string `json:"zone,omitempty"`
+	// Calls between nodes encode both fields side by side, so each needs its own key.
+	Zone string `json:"zone,omitempty" msgpack:"RegisteredZone"`
 	// Voter is set in Metadata for each node that votes in the metadata. An answering node of 0.10 or older sets
 	// neither Zone nor Voter.
 	Voter bool `json:"voter,omitempty"`
