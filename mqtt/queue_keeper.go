@@ -153,6 +153,8 @@ func (k *keeper) save(ctx context.Context, until mqttmsg.Position, advance advan
 func (k *keeper) copyWaiting(ctx context.Context, a *audience, q queue.Queue, w *chunkWriter, lost tally) error {
 	_, stored, _ := k.srv.hub.queueExtent()
 	limit, reported, began := queue.Limit(a.disk, a.free, stored), k.reported[a.Log], time.Now()
+	bill, dropped := k.newBill(a), make(recordCounts, len(a.Readers))
+	defer lost.add(a, dropped)
 	for w.Saved = a.next(w.Saved); w.Saved < a.Offset && time.Since(began) < maxSaveTime && len(w.Chunks) < maxNewChunks; {
 		p, err := k.srv.readAny(ctx, mqttmsg.Position{Log: a.Log, Offset: w.Saved})
 		if err != nil {
@@ -163,16 +165,16 @@ func (k *keeper) copyWaiting(ctx context.Context, a *audience, q queue.Queue, w 
 		for _, m := range p.records {
 			switch readers, size := a.waitingFor(&m.Record), queuedSize(&m.Record); {
 			case len(readers) == 0 || m.Offset >= a.Offset:
-			case size+recordWeight <= record.MaxBatchBytes && k.budget.Fits(readers, m.Key, size, limit):
-				k.charge(a, readers, &m.Record)
+			case size+recordWeight <= record.MaxBatchBytes && bill.accounts.Fits(readers, m.Key, size, limit):
+				bill.charge(readers, &m.Record)
 				if err := errors.Join(k.absorbLast(ctx, q, w), w.add(ctx, m)); err != nil {
 					return err
 				}
-			case slices.ContainsFunc(readers, func(r *queue.Reader) bool { return r.Refuses }):
+			case slices.ContainsFunc(readers, func(number int) bool { return a.Readers[number].Refuses }):
 				w.Saved = m.Offset
 				return nil
 			case m.Offset >= reported:
-				lost.add(readers)
+				dropped.add(readers)
 			}
 		}
 		w.Saved = a.next(p.next)
@@ -213,12 +215,31 @@ func (k *keeper) absorbLast(ctx context.Context, q queue.Queue, w *chunkWriter) 
 	return w.add(ctx, records...)
 }
 
+// queueBill charges copies to the readers of an audience. It is valid until the next bill or sweep begins.
+type queueBill struct {
+	keeper   *keeper
+	audience *audience
+	accounts queue.Accounts
+	// hasFront is true for the numbers of the readers that are known to be in keeper.oldest.
+	hasFront []bool
+}
+
+func (k *keeper) newBill(a *audience) *queueBill {
+	return &queueBill{k, a, k.budget.Open(a.Readers), make([]bool, len(a.Readers))}
+}
+
 // charge counts a copy. The counts are invalid until the caller has stored it.
-func (k *keeper) charge(a *audience, readers []*queue.Reader, r *record.Record) {
+func (b *queueBill) charge(readers []int, r *record.Record) {
+	k, a := b.keeper, b.audience
 	k.counted = false
-	k.budget.Add(readers, r.Key, queuedSize(r))
+	b.accounts.Add(readers, r.Key, queuedSize(r))
 	fronts := k.oldest[a.Log]
-	for _, reader := range readers {
+	for _, number := range readers {
+		if b.hasFront[number] {
+			continue
+		}
+		b.hasFront[number] = true
+		reader := a.Readers[number]
 		if _, ok := fronts[reader.ID]; !ok {
 			mqttstate.PutIn(&fronts, reader.ID, queueFront{r.Offset, len(reader.Filters), reader.Guessed})
 		}
@@ -229,7 +250,7 @@ func (k *keeper) charge(a *audience, readers []*queue.Reader, r *record.Record) 
 // needsSweep reports whether the counts are invalid, or a reader of a partition no longer needs its first copy.
 func (k *keeper) needsSweep(a *audience) bool {
 	moved := maps.Clone(k.oldest[a.Log])
-	for _, r := range a.readers {
+	for _, r := range a.Readers {
 		if was := moved[r.ID]; was == (queueFront{r.Next(was.offset), len(r.Filters), r.Guessed}) {
 			delete(moved, r.ID)
 		}
@@ -324,9 +345,9 @@ func (k *keeper) sweepQueue(ctx context.Context, p mqttmsg.Log, q queue.Queue, a
 	if err != nil {
 		return err
 	}
-	w, lost := k.newWriter(p, q), tally{}
+	w, bill, lost := k.newWriter(p, q), k.newBill(a), tally{}
 	for i, c := range q.Chunks {
-		needed, bytes, err := k.neededOf(ctx, a, c, lost)
+		needed, bytes, err := k.neededOf(ctx, bill, c, lost)
 		stays := !all && bytes > c.Bytes/4*3
 		if err == nil && !stays {
 			w.Until, err = c.Until, w.add(ctx, needed...)
@@ -348,7 +369,10 @@ func (k *keeper) sweepQueue(ctx context.Context, p mqttmsg.Log, q queue.Queue, a
 }
 
 // neededOf charges and returns the records of a chunk that readers wait for.
-func (k *keeper) neededOf(ctx context.Context, a *audience, c queue.Chunk, lost tally) (needed []client.Message, bytes int64, _ error) {
+func (k *keeper) neededOf(
+	ctx context.Context, bill *queueBill, c queue.Chunk, lost tally,
+) (needed []client.Message, bytes int64, _ error) {
+	a := bill.audience
 	if a.next(c.From) >= c.Until {
 		return nil, 0, nil
 	}
@@ -358,7 +382,7 @@ func (k *keeper) neededOf(ctx context.Context, a *audience, c queue.Chunk, lost 
 	}
 	for _, m := range records {
 		if readers := a.waitingFor(&m.Record); len(readers) > 0 {
-			k.charge(a, readers, &m.Record)
+			bill.charge(readers, &m.Record)
 			needed, bytes = append(needed, m), bytes+queuedSize(&m.Record)
 		}
 	}

@@ -30,15 +30,27 @@ const (
 // tally counts lost messages. Its keys have no count.
 type tally map[loss.Loss]int64
 
-func (t tally) add(readers []*queue.Reader) {
-	for _, r := range readers {
-		t[loss.Loss{Kind: r.ID.Kind, Reader: r.ID.Name, AtMost: r.Guessed}]++
+// recordCounts counts records by the numbers of an audience's readers.
+type recordCounts []int64
+
+func (c recordCounts) add(readers []int) {
+	for _, number := range readers {
+		c[number]++
+	}
+}
+
+// add takes over the counts of an audience's lost records.
+func (t tally) add(a *audience, counts recordCounts) {
+	for number, r := range a.Readers {
+		if counts[number] > 0 {
+			t[loss.Loss{Kind: r.ID.Kind, Reader: r.ID.Name, AtMost: r.Guessed}] += counts[number]
+		}
 	}
 }
 
 // addMissing counts records that cannot be read, for each reader that may have waited for them.
 func (t tally) addMissing(a *audience, from, until record.Offset) {
-	for _, r := range a.readers {
+	for _, r := range a.Readers {
 		if n := r.Overlap(from, min(until, a.Offset)); n > 0 {
 			t[loss.Loss{Kind: r.ID.Kind, Reader: r.ID.Name, AtMost: true, Cause: causeMissing}] += n
 		}
@@ -55,7 +67,7 @@ func (t tally) losses(topic string) (all []loss.Loss) {
 
 // gaps returns the old gaps that their bridges have not passed, with the new losses before an offset.
 func (t tally) gaps(a *audience, old map[string]queue.Gap, until record.Offset) (gaps map[string]queue.Gap) {
-	for _, r := range a.readers {
+	for _, r := range a.Readers {
 		if gap := old[r.ID.Name]; r.ID.Kind == loss.Bridge && r.Next(0) < gap.Until {
 			mqttstate.PutIn(&gaps, r.ID.Name, gap)
 		}
@@ -87,7 +99,7 @@ func (s *Server) reportMissing(id queue.ID, topic string, count int64) {
 func (s *Server) count(ctx context.Context, a *audience) []loss.Loss {
 	ctx, cancel := context.WithTimeout(ctx, maxCountTime)
 	defer cancel()
-	lost := tally{}
+	lost, waiting := tally{}, make(recordCounts, len(a.Readers))
 	for at := a.next(0); at < a.Offset; {
 		p, err := s.readAny(ctx, mqttmsg.Position{Log: a.Log, Offset: at})
 		if err != nil {
@@ -98,11 +110,12 @@ func (s *Server) count(ctx context.Context, a *audience) []loss.Loss {
 		}
 		for i := range p.records {
 			if r := &p.records[i].Record; r.Offset < a.Offset {
-				lost.add(a.waitingFor(r))
+				waiting.add(a.waitingFor(r))
 			}
 		}
 		at = a.next(p.next)
 	}
+	lost.add(a, waiting)
 	all := lost.losses(a.Topic)
 	for i := range all {
 		all[i].Cause = ""

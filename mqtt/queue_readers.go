@@ -66,31 +66,17 @@ type audience struct {
 	mqttmsg.Position
 	mapped     bool
 	disk, free int64 // see queue.Survey
-	readers    []*queue.Reader
-	filters    mqttstate.Trie[audienceFilter]
-	found      map[queue.ID]bool // used by waitingFor
+	mqttstate.ReaderIndex
 }
-
-type audienceFilter struct {
-	*queue.Reader
-	*queue.Filter
-}
-
-// anySubscription fills a trie whose subscribers carry their options themselves.
-var anySubscription = &mqttstate.Subscription{}
 
 func (s *Server) newAudience(until mqttmsg.Position) *audience {
-	return &audience{Position: until, mapped: s.hub.wasMapped(until.Topic), found: map[queue.ID]bool{}}
+	return &audience{Position: until, mapped: s.hub.wasMapped(until.Topic)}
 }
 
 func (a *audience) add(all ...queue.Reader) {
 	for _, r := range all {
-		if len(r.Filters) == 0 || r.Next(0) >= a.Offset {
-			continue
-		}
-		a.readers = append(a.readers, &r)
-		for i, f := range r.Filters {
-			a.filters.Add(f.Filter, audienceFilter{&r, &r.Filters[i]}, anySubscription)
+		if len(r.Filters) > 0 && r.Next(0) < a.Offset {
+			a.Add(&r)
 		}
 	}
 }
@@ -98,31 +84,28 @@ func (a *audience) add(all ...queue.Reader) {
 // next returns the first offset at or after from that a reader waits for, at most the end of the audience.
 func (a *audience) next(from record.Offset) record.Offset {
 	next := a.Offset
-	for _, r := range a.readers {
+	for _, r := range a.Readers {
 		next = min(next, r.Next(from))
 	}
 	return next
 }
 
-// waitingFor returns the readers that would get a record.
-func (a *audience) waitingFor(r *record.Record) (readers []*queue.Reader) {
+// waitingFor returns the numbers of the readers that would get a record. The next call overwrites the result.
+func (a *audience) waitingFor(r *record.Record) []int {
 	m := mqttmsg.ForBridge(r, a.Log, a.mapped)
 	isOld := slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == mqtt.OldHeader })
 	if _, expired := m.Lifetime(time.Now().UnixMilli()); expired {
 		return nil
 	}
-	clear(a.found)
-	a.filters.MatchRecord(a.Topic, m.RecordKey(), m.TopicName, func(f audienceFilter, _ *mqttstate.Subscription, _ string) {
-		wants := !isOld && m.QoS > 0 && m.Offset >= f.Since && (!f.NoLocal || m.From != f.ID.Name)
-		if f.ID.Kind == loss.Bridge {
-			isRelayed := f.NoLocal && m.From != bridgeClient+f.ID.Name
-			wants = isRelayed || !strings.HasPrefix(m.From, bridgeClient)
+	isForSessions := !isOld && m.QoS > 0
+	return a.Match(m, func(reader *queue.Reader, f *queue.Filter) bool {
+		if reader.ID.Kind == loss.Bridge {
+			isRelayed := f.NoLocal && m.From != bridgeClient+reader.ID.Name
+			return isRelayed || !strings.HasPrefix(m.From, bridgeClient)
 		}
-		if wants && !a.found[f.ID] && f.Next(m.Offset) == m.Offset {
-			readers, a.found[f.ID] = append(readers, f.Reader), true
-		}
+		isOwn := f.NoLocal && m.From == reader.ID.Name
+		return isForSessions && m.Offset >= f.Since && !isOwn
 	})
-	return readers
 }
 
 // audienceOf returns all readers of the cluster that wait for records before a position. It reads the table after the

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -18,32 +19,33 @@ type counter struct {
 	source queue.Source
 	queues *queues
 	nowMs  int64
-	lost   map[queue.ID]int64
+	lost   map[queue.ID]int64 // without withheldFrom
 
-	filters mqttstate.Trie[sessionFilter]
+	// index numbers the sessions, and withheldFrom counts the withheld records by those numbers.
+	index        mqttstate.ReaderIndex
+	withheldFrom []int64
 	// oldest is the first offset that a session waits for.
 	oldest record.Offset
-	// matched has the sessions for which the current record is counted.
-	matched map[queue.ID]bool
-}
-
-type sessionFilter struct {
-	session *queue.Reader
-	filter  *queue.Filter
 }
 
 func newCounter(w waiting, src queue.Source, q *queues, nowMs int64) *counter {
 	c := &counter{waiting: w, source: src, queues: q, nowMs: nowMs, oldest: math.MaxInt64}
 	c.lost = map[queue.ID]int64{}
-	c.matched = map[queue.ID]bool{}
-	unused := &mqttstate.Subscription{} // a sessionFilter has the options itself
+	c.withheldFrom = make([]int64, len(w.sessions))
 	for _, s := range w.sessions {
 		c.oldest = min(c.oldest, s.Next(0))
-		for i, f := range s.Filters {
-			c.filters.Add(f.Filter, sessionFilter{s, &s.Filters[i]}, unused)
-		}
+		c.index.Add(s)
 	}
 	return c
+}
+
+// totals returns all that is counted, by reader.
+func (c *counter) totals() map[queue.ID]int64 {
+	totals := maps.Clone(c.lost)
+	for number, s := range c.index.Readers {
+		totals[s.ID] += c.withheldFrom[number]
+	}
+	return totals
 }
 
 // beforeLog counts the offsets before the start of the restored log.
@@ -123,15 +125,11 @@ func (c *counter) withheld(r *record.Record) {
 	if _, expired := m.Lifetime(c.nowMs); expired || m.QoS == 0 {
 		return
 	}
-	clear(c.matched)
-	count := func(f sessionFilter, _ *mqttstate.Subscription, _ string) {
-		id := f.session.ID
-		isOwn := f.filter.NoLocal && m.From == id.Name
-		waits := m.Offset >= f.filter.Since && f.session.Next(m.Offset) == m.Offset
-		if waits && !isOwn && !c.matched[id] {
-			c.matched[id] = true
-			c.lost[id]++
-		}
+	wants := func(session *queue.Reader, f *queue.Filter) bool {
+		isOwn := f.NoLocal && m.From == session.ID.Name
+		return m.Offset >= f.Since && !isOwn
 	}
-	c.filters.MatchRecord(c.source.Topic, m.RecordKey(), m.TopicName, count)
+	for _, number := range c.index.Match(m, wants) {
+		c.withheldFrom[number]++
+	}
 }

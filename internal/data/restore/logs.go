@@ -142,7 +142,7 @@ func (r *run) restoredBatches(t *metadata.Topic, number int, use func(record.Bat
 		}
 		return pass(outcomes.Resolved(b))
 	})
-	for id, n := range count.lost {
+	for id, n := range count.totals() {
 		r.unread[readerOfTopic{id, t.Name}] += n
 	}
 	return err

@@ -7,5 +7,6 @@
 //	subscriptions.go, trie.go  find the subscriptions that match a message
 //	index_builder.go           finds the messages of idle sessions
 //	rebase.go, readers.go      where a stored session goes on, and what it waits for
+//	reader_index.go            finds the readers that wait for a message
 //	limits.go, expiry.go       how much is stored, and for how long
 package mqttstate

@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"maps"
+
 	"edged/internal/loss"
 	"edged/record"
 )
@@ -24,22 +26,52 @@ func Limit(disk, free, stored int64) int64 {
 // Budget counts the bytes of the queues. A record is stored once, and counts for each reader that waits for it.
 type Budget struct {
 	total   int64
-	readers map[ID]int64
+	readers map[ID]*account
 	topics  map[uint16]int64 // by a hash, which bounds the map
 }
 
 func topicHash(topic []byte) uint16 { return uint16(record.CRC32C(0, topic)) >> 2 }
 
+// account counts the bytes that are queued for a reader.
+type account struct {
+	bytes    int64
+	isBridge bool
+}
+
+// Accounts is a Budget for a list of readers. Its methods take positions in that list, so they look up no reader.
+type Accounts struct {
+	budget *Budget
+	of     []*account
+}
+
+// Open returns the accounts of readers. The Accounts of earlier calls must no longer be used.
+func (b *Budget) Open(readers []*Reader) Accounts {
+	if b.readers == nil {
+		b.readers, b.topics = map[ID]*account{}, map[uint16]int64{}
+	}
+	// Readers that come and go without a queued record must not pile up.
+	maps.DeleteFunc(b.readers, func(_ ID, a *account) bool { return a.bytes == 0 })
+	opened := Accounts{budget: b, of: make([]*account, len(readers))}
+	for i, r := range readers {
+		if b.readers[r.ID] == nil {
+			b.readers[r.ID] = &account{isBridge: r.ID.Kind == loss.Bridge}
+		}
+		opened.of[i] = b.readers[r.ID]
+	}
+	return opened
+}
+
 // Fits reports whether any of the readers has room for a record. limit is the result of Limit.
-func (b *Budget) Fits(readers []*Reader, topic []byte, size, limit int64) bool {
-	for _, r := range readers {
+func (a Accounts) Fits(readers []int, topic []byte, size, limit int64) bool {
+	shared, ofTopic := limit-a.budget.total, a.budget.topics[topicHash(topic)]
+	for _, i := range readers {
 		own := limit / sessionShare
-		if r.ID.Kind == loss.Bridge {
+		if a.of[i].isBridge {
 			own = limit / bridgeShare
 		}
-		room, shared := own-b.readers[r.ID], limit-b.total
+		room := own - a.of[i].bytes
 		reserve := min(room+own/reserveShare, shared+limit/reserveShare)
-		if size <= min(room, shared) || b.topics[topicHash(topic)]+size <= reserve/reserveShare {
+		if size <= min(room, shared) || ofTopic+size <= reserve/reserveShare {
 			return true
 		}
 	}
@@ -47,13 +79,10 @@ func (b *Budget) Fits(readers []*Reader, topic []byte, size, limit int64) bool {
 }
 
 // Add counts a record.
-func (b *Budget) Add(readers []*Reader, topic []byte, size int64) {
-	if b.readers == nil {
-		b.readers, b.topics = map[ID]int64{}, map[uint16]int64{}
-	}
-	b.total += size
-	b.topics[topicHash(topic)] += size
-	for _, r := range readers {
-		b.readers[r.ID] += size
+func (a Accounts) Add(readers []int, topic []byte, size int64) {
+	a.budget.total += size
+	a.budget.topics[topicHash(topic)] += size
+	for _, i := range readers {
+		a.of[i].bytes += size
 	}
 }
