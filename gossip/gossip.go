@@ -211,6 +211,9 @@ func (g *Gossip) PublishLeaders(ls []Leader) { g.leaders.publish(ls, retransmits
 // Leader returns the last announced leader of a group. It is a hint, and may be out of date.
 func (g *Gossip) Leader(group record.GroupID) (Leader, bool) { return g.leaders.get(group) }
 
+// LeadersRevision returns a number that rises whenever Leader begins to give another answer for any group.
+func (g *Gossip) LeadersRevision() uint64 { return g.leaders.revision.Load() }
+
 // RetainLeaders forgets the leaders of all groups that keep does not want. Groups are never
 // reused, so without it the groups of deleted topics would fill the table in the end.
 func (g *Gossip) RetainLeaders(keep func(record.GroupID) bool) { g.leaders.retain(keep) }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"edged/record"
 )
@@ -36,6 +37,8 @@ type leaders struct {
 	limit  int    // groups
 	notify func() // signals a change; does not block
 
+	revision atomic.Uint64 // It rises with each change of the table, while mu is held.
+
 	mu struct {
 		sync.RWMutex
 		cluster record.ClusterID          // whose groups these are; zero: none, and the table is empty
@@ -58,6 +61,7 @@ func newLeaders(cluster record.ClusterID, limit int, notify func()) *leaders {
 func (ls *leaders) clearLocked() {
 	ls.mu.table, ls.mu.left = make(map[record.GroupID]Leader), make(map[record.GroupID]int)
 	ls.mu.fresh, ls.mu.again = nil, nil
+	ls.revision.Add(1)
 }
 
 // setCluster begins with an empty table if the cluster is another one than before.
@@ -99,6 +103,7 @@ func (ls *leaders) merge(cluster record.ClusterID, in []Leader, times int) {
 		}
 		changed = true
 		ls.mu.table[l.Group] = l
+		ls.revision.Add(1)
 		if times > 0 {
 			if ls.mu.left[l.Group] == 0 {
 				ls.mu.fresh = append(ls.mu.fresh, l.Group)
@@ -136,6 +141,7 @@ func (ls *leaders) retain(keep func(record.GroupID) bool) {
 	for g := range ls.mu.table {
 		if !keep(g) {
 			delete(ls.mu.table, g) // delta skips it
+			ls.revision.Add(1)
 		}
 	}
 }

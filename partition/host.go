@@ -120,6 +120,8 @@ type Host struct {
 		sync.RWMutex
 		m map[record.GroupID]*Partition
 	}
+	viewsRevision atomic.Uint64 // see ViewsRevision
+
 	produceBytes atomic.Int64  // bytes of batches and commands that are posted and not answered
 	largeBytes   atomic.Int64  // the same for large batches, which produceBytes leaves out
 	iterations   atomic.Int64  // iterations of the Core
@@ -213,6 +215,7 @@ func (h *Host) Partition(id record.GroupID) *Partition {
 	defer h.parts.Unlock()
 	if p = h.parts.m[id]; p == nil {
 		p = NewPartition(id)
+		p.revision = &h.viewsRevision
 		h.parts.m[id] = p
 	}
 	return p
@@ -224,6 +227,9 @@ func (h *Host) Lookup(id record.GroupID) *Partition {
 	defer h.parts.RUnlock()
 	return h.parts.m[id]
 }
+
+// ViewsRevision returns a number that rises after each change of the View of any partition.
+func (h *Host) ViewsRevision() uint64 { return h.viewsRevision.Load() }
 
 // ReplicatesLarge reports whether this node has sent or received a piece of a group's uncommitted large entry in the last
 // few seconds. Later entries wait for it, so their delay is no failure.

@@ -159,7 +159,7 @@ func (c *Core) removeReplica(r *RemoveReplica) {
 	g.raft.role, g.raft.lead, g.raft.serving, g.damaged = RoleNone, 0, false, nil
 	c.retire(g, record.ErrUnknownPartition)
 	c.unregister(g)
-	g.part.view.Store(&View{Leader: record.NoNode, Epoch: record.NoEpoch})
+	g.part.setView(&View{Leader: record.NoNode, Epoch: record.NoEpoch})
 	g.part.resetOffsets() // a later replica of the group uses the same Partition
 	c.queueSave(g, Save{Sync: true, done: r.Done, Update: storage.Update{Group: g.id, Replica: g.replica, Remove: true}})
 	if g.conf.target != nil && g.conf.target.replicaOn(c.cfg.Node) > r.Replica {

@@ -58,6 +58,9 @@ type Partition struct {
 
 	largeMovesUntil atomic.Int64 // a Time; see Host.ReplicatesLarge
 
+	// revision is shared by the partitions of a Host; see Host.ViewsRevision. It is nil without a Host.
+	revision *atomic.Uint64
+
 	mu struct {
 		sync.Mutex
 		newest record.Batch // see Newest
@@ -74,6 +77,14 @@ func NewPartition(id record.GroupID) *Partition {
 
 // View is the state as of now.
 func (p *Partition) View() *View { return p.view.Load() }
+
+// setView publishes a view. The revision rises afterwards, so whoever reads the new revision also reads the new view.
+func (p *Partition) setView(v *View) {
+	p.view.Store(v)
+	if p.revision != nil {
+		p.revision.Add(1)
+	}
+}
 
 // LogStart is the first offset that readers may ask for.
 func (p *Partition) LogStart() record.Offset { return record.Offset(p.logStart.Load()) }
@@ -137,7 +148,7 @@ func (c *Core) publish(g *group) {
 	if changed {
 		g.conf.changed = false
 		g.part.setNewest(nil)
-		g.part.view.Store(&View{
+		g.part.setView(&View{
 			Role: g.raft.role, Replica: g.replica, Leader: leader, Epoch: epoch, Serving: g.raft.serving,
 			Voters: g.conf.Voters, Learners: slices.Concat(g.conf.Learners, g.conf.LearnersNext), Lagging: lagging,
 			Err: g.damaged, Mark: g.alone.mark, Rejoined: rejoined,

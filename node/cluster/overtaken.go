@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/partition"
@@ -21,6 +22,8 @@ type overtaken struct {
 	mu    sync.Mutex
 	until map[record.GroupID]time.Time
 	last  time.Time // It is the latest time in until.
+
+	revision atomic.Uint64 // It rises when a group is added that had no entry, or an expired entry.
 }
 
 func (o *overtaken) add(g record.GroupID) {
@@ -29,6 +32,9 @@ func (o *overtaken) add(g record.GroupID) {
 	now := time.Now()
 	if now.After(o.last) { // All entries have expired.
 		o.until = map[record.GroupID]time.Time{}
+	}
+	if !now.Before(o.until[g]) {
+		o.revision.Add(1)
 	}
 	o.last = now.Add(overtakenFor)
 	o.until[g] = o.last
@@ -39,6 +45,18 @@ func (o *overtaken) has(g record.GroupID) bool {
 	defer o.mu.Unlock()
 	until, ok := o.until[g]
 	return ok && time.Now().Before(until)
+}
+
+// nextExpiry returns the first time after now at which an entry expires, or the zero time.
+func (o *overtaken) nextExpiry(now time.Time) (next time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, until := range o.until {
+		if until.After(now) && (next.IsZero() || until.Before(next)) {
+			next = until
+		}
+	}
+	return next
 }
 
 // prefersGossip reports whether the leader of a group is taken from gossip, and not from the replica on this node.

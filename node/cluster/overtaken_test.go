@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"edged/metadata"
 	"edged/partition"
 	"edged/record"
 )
@@ -30,5 +31,28 @@ func TestOvertaken_aLateMessageBringsNoOldEpochBack(t *testing.T) {
 		check("the replica is ahead", group, &partition.View{Leader: record.NoNode, Epoch: announced + 1}, false)
 		time.Sleep(overtakenFor)
 		check("the announced epoch was never reached", group, following, false)
+	})
+}
+
+func TestNodeCounts_endWhenAGroupIsOvertakenAndWhenThatExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, p := NewView(1, 1, nil), &metadata.Picture{}
+		last := v.NodeCounts(p)
+		check := func(when string, want bool) {
+			t.Helper()
+			counts := v.NodeCounts(p)
+			if got := counts != last; got != want {
+				t.Errorf("%s: the partitions are counted again: %v, want %v", when, got, want)
+			}
+			last = counts
+		}
+		check("nothing has changed", false)
+		v.overtaken.add(1)
+		check("a group is overtaken", true)
+		time.Sleep(overtakenFor - 1)
+		check("the entry still holds", false)
+		time.Sleep(1)
+		check("the entry has expired", true)
+		check("nothing has changed since", false)
 	})
 }

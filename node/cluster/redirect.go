@@ -56,6 +56,11 @@ func (v *View) Redirects() int64 { return v.redirects.Load() }
 // Leader returns the leader of a group and its epoch: from the replica on this node, else from gossip. The epoch does
 // not go back when that leader disconnects.
 func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
+	return v.leaderAmong(g, v.connected)
+}
+
+// leaderAmong is Leader for given links. NodeCounts keeps its answers, so countSources must cover all that it reads.
+func (v *View) leaderAmong(g record.GroupID, connected func(record.NodeID) bool) (record.NodeID, record.Epoch) {
 	if part := v.replica(g); part != nil {
 		now := part.View()
 		if !v.overtaken.prefersGossip(g, now, v.AnnouncedEpoch) {
@@ -66,7 +71,7 @@ func (v *View) Leader(g record.GroupID) (record.NodeID, record.Epoch) {
 	switch {
 	case !ok:
 		return record.NoNode, record.NoEpoch
-	case !v.connected(l.Leader):
+	case !connected(l.Leader):
 		return record.NoNode, l.Epoch
 	}
 	return l.Leader, l.Epoch

@@ -32,6 +32,7 @@ type View struct {
 	lags      lags
 	overtaken overtaken
 	redirects atomic.Int64
+	counts    atomic.Pointer[NodeCounts] // the last result of NodeCounts
 }
 
 // NewView returns the view of a node that has just started. Waits end when stop is closed. features are supported in

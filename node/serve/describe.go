@@ -18,7 +18,6 @@ func (b Native) Metadata(_ context.Context, topics []string) (wire.Metadata, err
 	}
 	p := srv.View.Picture()
 	m := wire.Metadata{Cluster: p.Name(), ClusterID: p.ClusterID().String(), MetadataLeader: srv.View.MetadataLeader()}
-	all := make(map[string]wire.Topic, len(p.Topics()))
 	if topics == nil {
 		for _, t := range p.Topics() {
 			if !t.Internal() {
@@ -26,15 +25,16 @@ func (b Native) Metadata(_ context.Context, topics []string) (wire.Metadata, err
 			}
 		}
 	} else {
+		isListed := map[string]bool{}
 		for _, name := range topics {
-			if _, twice := all[name]; twice {
+			if isListed[name] {
 				continue
 			}
 			t := wire.Topic{Name: name, Err: srv.View.UnknownTopic(name)}
 			if found := p.Topic(name); found != nil {
 				t = srv.describeTopic(found)
 			}
-			all[name] = t
+			isListed[name] = true
 			m.Topics = append(m.Topics, t)
 		}
 	}
@@ -68,40 +68,14 @@ func (srv *Server) describeTopic(t *metadata.Topic) wire.Topic {
 
 func (srv *Server) describeNodes(p *metadata.Picture) []wire.Node {
 	up := srv.View.Up()
-	type counts struct{ leaders, replicas, internal int32 }
-	count := map[record.NodeID]*counts{}
-	for _, node := range p.NodesSorted() {
-		count[node.ID] = &counts{}
-	}
-	add := func(id record.NodeID, to func(*counts)) {
-		if c := count[id]; c != nil { // a removed node may still be named
-			to(c)
-		}
-	}
-	for _, t := range p.Topics() {
-		for _, part := range t.Partitions {
-			for _, r := range slices.Concat(part.Replicas, part.Removing) {
-				add(r.Node(), func(c *counts) {
-					if t.Internal() {
-						c.internal++
-					} else {
-						c.replicas++
-					}
-				})
-			}
-			if !t.Internal() {
-				leader, _ := srv.View.Leader(part.Group)
-				add(leader, func(c *counts) { c.leaders++ })
-			}
-		}
-	}
+	counts := srv.View.NodeCounts(p)
 	voters := srv.View.Voters(record.MetadataGroup)
 	out := make([]wire.Node, 0, len(p.NodesSorted()))
 	for _, node := range p.NodesSorted() {
-		c := count[node.ID]
+		leaders, replicas, internal := counts.Of(node.ID)
 		w := wire.Node{
 			ID: node.ID, Name: node.Name, Native: node.NativeAddr, Kafka: node.KafkaAddr, HTTP: node.HTTPAddr, Version: node.Version,
-			Alive: up[node.ID], Leaders: c.leaders, Replicas: c.replicas, Leaving: node.Leaving, Internal: c.internal,
+			Alive: up[node.ID], Leaders: leaders, Replicas: replicas, Leaving: node.Leaving, Internal: internal,
 			Witness: node.Witness, Zone: node.Zone, Voter: slices.Contains(voters, node.ID),
 		}
 		if !w.Alive {
