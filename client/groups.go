@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"edged/record"
 	"edged/transport/wire"
@@ -23,7 +24,16 @@ func (r fixedRoute) failed(_ context.Context, _ string, err error) retryAction {
 // Groups lists the consumer groups of the whole cluster by name. Each node knows those that it
 // coordinates, so all that live are asked.
 func (a Admin) Groups(ctx context.Context) ([]wire.GroupListing, error) {
-	all, err := listAtLiveNodes(ctx, a.c, mayCoordinate, a.groupsOn)
+	return a.GroupsWithin(ctx, 0)
+}
+
+// GroupsWithin is Groups with a timeout for each page that a node sends. So a silent node ends the listing early, and
+// a long listing may take all the time of ctx. With 0, only ctx bounds the wait.
+func (a Admin) GroupsWithin(ctx context.Context, pageTimeout time.Duration) ([]wire.GroupListing, error) {
+	list := func(ctx context.Context, r route) ([]wire.GroupListing, error) {
+		return a.groupsOn(ctx, r, pageTimeout)
+	}
+	all, err := listAtLiveNodes(ctx, a.c, mayCoordinate, list)
 	if err != nil {
 		return nil, err
 	}
@@ -34,14 +44,13 @@ func (a Admin) Groups(ctx context.Context) ([]wire.GroupListing, error) {
 
 // GroupsAt lists the consumer groups that the node at a native address coordinates.
 func (a Admin) GroupsAt(ctx context.Context, addr string) (all []wire.GroupListing, err error) {
-	return a.groupsOn(ctx, fixedRoute(addr))
+	return a.groupsOn(ctx, fixedRoute(addr), 0)
 }
 
-func (a Admin) groupsOn(ctx context.Context, r route) (all []wire.GroupListing, err error) {
+func (a Admin) groupsOn(ctx context.Context, r route, pageTimeout time.Duration) (all []wire.GroupListing, err error) {
 	for after := ""; ; {
-		var resp wire.ListGroupsResponse
-		req := &wire.ListGroupsRequest{After: after}
-		if err := a.c.ask(ctx, r, req, &resp); err != nil {
+		resp, err := a.groupsAfter(ctx, r, after, pageTimeout)
+		if err != nil {
 			return nil, err
 		}
 		all = append(all, resp.Groups...)
@@ -50,6 +59,19 @@ func (a Admin) groupsOn(ctx context.Context, r route) (all []wire.GroupListing, 
 		}
 		after = resp.Groups[len(resp.Groups)-1].Group
 	}
+}
+
+// groupsAfter asks for one page. A timeout of 0 is none.
+func (a Admin) groupsAfter(
+	ctx context.Context, r route, after string, timeout time.Duration,
+) (resp wire.ListGroupsResponse, err error) {
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	err = a.c.ask(ctx, r, &wire.ListGroupsRequest{After: after}, &resp)
+	return resp, err
 }
 
 // Group describes a consumer group, or tells why not: record.ErrUnknownGroup.

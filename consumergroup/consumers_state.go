@@ -60,7 +60,7 @@ func (c *changeConsumers) apply(s *State, index uint64) error {
 	}
 	head.EmptySince = c.emptySince
 	g.Group, g.consumers, g.changed = head, consumers{next, index}, index
-	s.groups[c.group] = g
+	s.putGroup(c.group, g)
 	s.grow(g, by)
 	return nil
 }

@@ -89,6 +89,7 @@ type Coordinator struct {
 	cfg       Config
 	now       Time
 	groups    map[string]*group
+	names     sortedNames // the keys of groups
 	heap      deadlineHeap
 	shares    shares
 	nextSweep Time // when to check for expired offsets
@@ -199,6 +200,7 @@ func (c *Coordinator) track(g *group) {
 		return
 	}
 	c.groups[g.name] = g
+	c.names.add(g.name)
 	c.shares.liveGroups.Add(g.opener, 1)
 	for _, m := range g.members {
 		c.count(m, 1)
@@ -211,6 +213,7 @@ func (c *Coordinator) track(g *group) {
 func (c *Coordinator) evictIfIdle(g *group) {
 	if c.groups[g.name] == g && g.idle() {
 		delete(c.groups, g.name)
+		c.names.remove(g.name)
 		c.shares.liveGroups.Add(g.opener, -1)
 		heap.Remove(&c.heap, g.heapIndex)
 	}

@@ -3,8 +3,7 @@ package consumergroup
 import (
 	"edged/internal/reconcile"
 	"fmt"
-	"maps"
-	"slices"
+	"math"
 
 	"edged/internal/fair"
 	"edged/record"
@@ -65,20 +64,42 @@ type Listing struct {
 }
 
 // List returns all groups by name.
-func (c *Coordinator) List() []Listing {
-	all := map[string]Listing{}
-	for _, s := range c.cfg.State.Groups() {
-		all[s.Name] = Listing{s.Name, s.ProtocolType, empty.String(), 0, false}
-		if g := c.consumerGroup(s.Name); g != nil {
-			all[s.Name] = Listing{s.Name, s.ProtocolType, g.State(), len(g.Members), true}
+func (c *Coordinator) List() []Listing { return c.ListFrom("", math.MaxInt) }
+
+// ListFrom returns by name the first groups whose names are not below first. It returns fewer than limit only if no
+// further group follows. The limit must not be negative.
+func (c *Coordinator) ListFrom(first string, limit int) []Listing {
+	stored, live := c.cfg.State.listFrom(first, limit), c.names.from(first, limit)
+	out := make([]Listing, 0, min(limit, len(stored)+len(live)))
+	for len(out) < limit && len(stored)+len(live) > 0 {
+		isOnlyStored := len(live) == 0 || (len(stored) > 0 && stored[0].Group < live[0])
+		if isOnlyStored {
+			out = append(out, stored[0])
+			stored = stored[1:]
+			continue
+		}
+		name, g := live[0], c.groups[live[0]]
+		out = append(out, Listing{name, g.protocolType, g.phase.String(), len(g.members), false})
+		live = live[1:]
+		if len(stored) > 0 && stored[0].Group == name { // The group in memory is newer than the stored group.
+			stored = stored[1:]
 		}
 	}
-	for name, g := range c.groups {
-		all[name] = Listing{name, g.protocolType, g.phase.String(), len(g.members), false}
-	}
-	out := make([]Listing, 0, len(all))
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		out = append(out, all[name])
+	return out
+}
+
+// listFrom is ListFrom for a coordinator that has no classic group in memory.
+func (s *State) listFrom(first string, limit int) []Listing {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	names := s.names.from(first, limit)
+	out := make([]Listing, len(names))
+	for i, name := range names {
+		g := s.groups[name]
+		out[i] = Listing{name, g.ProtocolType, empty.String(), 0, false}
+		if consumers := g.consumers.Group; consumers != nil {
+			out[i] = Listing{name, g.ProtocolType, consumers.State(), len(consumers.Members), true}
+		}
 	}
 	return out
 }

@@ -137,6 +137,7 @@ func (w *world) applyOne() {
 		err = w.commit(p.data)
 	}
 	p.done(err)
+	w.checkList()
 }
 
 // advance lets time go by, from one deadline to the next.

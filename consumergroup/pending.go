@@ -244,7 +244,7 @@ func (c *pendOffsets) apply(s *State, index uint64) error {
 		return err
 	}
 	if s.groups[name] == nil {
-		s.groups[name] = &storedGroup{Group: Group{Name: name}}
+		s.putGroup(name, &storedGroup{Group: Group{Name: name}})
 		s.grow(s.groups[name], s.groups[name].size())
 	}
 	s.groups[name].changed = index

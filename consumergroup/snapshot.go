@@ -58,6 +58,7 @@ func (s *State) Restore(data []byte) error {
 		return err
 	}
 	m, size := make(map[string]*storedGroup, len(groups)), 0
+	names := make(sortedNames, len(groups))
 	for i, g := range groups {
 		if i > 0 && g.Name <= groups[i-1].Name {
 			return fmt.Errorf("groups snapshot: group %.80q is not in order: %w", g.Name, record.ErrDamaged)
@@ -68,10 +69,12 @@ func (s *State) Restore(data []byte) error {
 		g.bytes = g.size()
 		size += g.bytes
 		m[g.Name] = g
+		names[i] = g.Name
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.groups, s.bytes, s.applied, s.epoch = m, size, h.applied, h.epoch
+	s.names = names
 	s.txn, s.extended = more.txn, len(data) > 0 && data[0] == 3
 	s.skipped.Store(h.skipped)
 	return nil

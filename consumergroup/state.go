@@ -3,7 +3,6 @@ package consumergroup
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 type State struct {
 	mu       sync.RWMutex // held by Apply and Restore while they write, by others while they read
 	groups   map[string]*storedGroup
+	names    sortedNames   // the keys of groups
 	bytes    int           // upper bound of the snapshot, without what every snapshot has
 	applied  uint64        // index of the last command
 	epoch    record.Epoch  // of the newest coordinator; commands of other epochs are refused
@@ -99,6 +99,12 @@ func (s *State) room(group string, grow int) error {
 	return nil
 }
 
+// putGroup stores a group under a name, which may be new.
+func (s *State) putGroup(name string, g *storedGroup) {
+	s.groups[name] = g
+	s.names.add(name)
+}
+
 // grow counts a change of a group's size.
 func (s *State) grow(g *storedGroup, by int) {
 	g.bytes += by
@@ -123,7 +129,7 @@ func (c *PutGroup) replace(s *State, index uint64) error {
 	}
 	if g == nil {
 		g = &storedGroup{}
-		s.groups[c.Name] = g
+		s.putGroup(c.Name, g)
 	}
 	g.Group, g.consumers, g.changed = c.Group, consumers{}, index
 	s.grow(g, by)
@@ -150,7 +156,7 @@ func (c *CommitOffsets) apply(s *State, index uint64) error {
 		return err
 	}
 	if s.groups[c.Group] == nil {
-		s.groups[c.Group] = g
+		s.putGroup(c.Group, g)
 		s.bytes += g.bytes
 	}
 	for _, t := range c.Topics {
@@ -275,6 +281,7 @@ func (c *DeleteGroup) apply(s *State, _ uint64) error {
 	}
 	s.bytes -= g.bytes
 	delete(s.groups, c.Group)
+	s.names.remove(c.Group)
 	return nil
 }
 
@@ -348,7 +355,7 @@ func (s *State) Groups() []Group {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	out := make([]Group, 0, len(s.groups))
-	for _, name := range slices.Sorted(maps.Keys(s.groups)) {
+	for _, name := range s.names {
 		out = append(out, s.groups[name].Group)
 	}
 	return out

@@ -32,7 +32,7 @@ func groupList(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		groups, err := listBriefly(ctx, cl.Groups)
+		groups, err := cl.GroupsWithin(ctx, nodeTimeout(ctx))
 		if err != nil {
 			return err
 		}

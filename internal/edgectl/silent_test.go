@@ -113,6 +113,27 @@ func TestGroupList_namesASilentNodeThatMayHaveGroups(t *testing.T) {
 	}
 }
 
+// slowPages sends a listing of groups in pages, each after a pause.
+type slowPages struct {
+	wire.Groups
+	pages int
+	pause time.Duration
+}
+
+func (s slowPages) ListGroups(_ context.Context, req wire.ListGroupsRequest) (wire.ListGroupsResponse, error) {
+	time.Sleep(s.pause)
+	name := req.After + "g"
+	return wire.ListGroupsResponse{Groups: []wire.GroupListing{{Group: name}}, More: len(name) < s.pages}, nil
+}
+
+func TestGroupList_goesOnWhilePagesArrive(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for over a third of a timeout")
+	slow := slowPages{pages: 11, pause: 200 * time.Millisecond}
+	addr, stop := serveChanged(t, func(fake *fakeBroker) wire.Config { return wire.Config{Broker: fake, Groups: slow} })
+	t.Cleanup(stop)
+	wantExit(t, "group list --timeout 6s --node "+addr, 0, strings.Repeat("g", slow.pages))
+}
+
 func TestUpstream_countsThePartitionsThatAnswer(t *testing.T) {
 	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
 	_, at := serveTroubled(t)

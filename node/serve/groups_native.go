@@ -19,30 +19,37 @@ type nativeGroups struct{ *groupLogs }
 // NativeGroups returns the handler of the native admin requests for consumer groups.
 func (srv *Server) NativeGroups() wire.Groups { return nativeGroups{srv.groups} }
 
-// maxListed bounds the groups of one response: with the longest names they fit into a frame.
-const maxListed = 800
-
 // ListGroups lists the groups that this node coordinates.
 func (g nativeGroups) ListGroups(ctx context.Context, req wire.ListGroupsRequest) (wire.ListGroupsResponse, error) {
-	all, err := g.list(ctx)
+	if err := g.srv.Node.Ready(); err != nil {
+		return wire.ListGroupsResponse{}, err
+	}
+	var logs []listFunc
+	for _, log := range g.ledLogs() {
+		logs = append(logs, g.lister(ctx, log))
+	}
+	page, more, err := pageOfGroups(logs, req.After)
 	if err != nil {
 		return wire.ListGroupsResponse{}, err
 	}
-	var res wire.ListGroupsResponse
-	for _, l := range all {
-		if l.Group <= req.After {
-			continue
-		}
-		if len(res.Groups) == maxListed {
-			res.More = true
-			break
-		}
+	res := wire.ListGroupsResponse{More: more}
+	for _, l := range page {
 		res.Groups = append(res.Groups, wire.GroupListing{
 			Group: l.Group, State: l.State, ProtocolType: l.ProtocolType, Members: int32(l.Members), Coordinator: g.srv.View.Self(),
 			ConsumerProtocol: l.Consumer,
 		})
 	}
 	return res, nil
+}
+
+// lister returns the function that lists the groups of a log that this node leads.
+func (g nativeGroups) lister(ctx context.Context, log record.GroupID) listFunc {
+	return func(first string, limit int) ([]consumergroup.Listing, error) {
+		list := func(c *consumergroup.Coordinator, done func([]consumergroup.Listing, error)) {
+			done(c.ListFrom(first, limit), nil)
+		}
+		return askLog(ctx, g.groupLogs, log, list)
+	}
 }
 
 // atCoordinator adds the coordinating node to the error of a node that is not the group's coordinator.
