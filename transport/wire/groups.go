@@ -193,9 +193,19 @@ func (c *conn) listGroups(ctx context.Context, req ListGroupsRequest) (ListGroup
 	if c.s.cfg.Groups == nil {
 		return ListGroupsResponse{}, errNoGroups
 	}
-	resp, err := c.s.cfg.Groups.ListGroups(ctx, req)
-	resp.Groups = slices.DeleteFunc(resp.Groups, func(l GroupListing) bool { return !c.sees(rights.Group, l.Group) })
-	return resp, err
+	isHidden := func(l GroupListing) bool { return !c.sees(rights.Group, l.Group) }
+	for {
+		resp, err := c.s.cfg.Groups.ListGroups(ctx, req)
+		hasNextPage := err == nil && resp.More && len(resp.Groups) > 0
+		if hasNextPage {
+			req.After = resp.Groups[len(resp.Groups)-1].Group
+		}
+		resp.Groups = slices.DeleteFunc(resp.Groups, isHidden)
+		// A client continues after the last name of a page, so an empty page would end its list.
+		if len(resp.Groups) > 0 || !hasNextPage {
+			return resp, err
+		}
+	}
 }
 
 func (c *conn) describeGroup(ctx context.Context, req DescribeGroupRequest) (GroupDescription, error) {
