@@ -13,6 +13,7 @@ import (
 	"edged/internal/cluster/upgrade"
 	"edged/internal/data/backup"
 	"edged/internal/data/keep"
+	"edged/internal/data/lag"
 	"edged/internal/data/lastbackup"
 	"edged/internal/data/stranded"
 	"edged/internal/history/devices"
@@ -38,6 +39,8 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		queue.Copies.HandleFrom(ofVisibleTopic(copies, func(r queue.Range) string { return r.Topic })),
 		route.Handler(func() (mqtt.Rules, error) { return b.n.Config().MQTTRules() }),
 		route.Elsewhere.HandleFrom(b.n.findElsewhere),
+		route.Logs.HandleFrom(b.n.listMQTTLogs),
+		lag.CommitAgeHandler(b.n.serve.CommitAge),
 		roster.List.HandleFrom(b.n.answerClients),
 		userbatch.Add.HandleFrom(b.n.users.AddBatch),
 		nearest.List.Handle(b.n.reach.guide().List),

@@ -23,6 +23,17 @@ func (n *Node) findElsewhere(ctx context.Context, caller admin.Caller, s route.S
 	return n.searchMQTTLogs(ctx, caller.Reader(), s), nil
 }
 
+// listMQTTLogs answers route.Logs.
+func (n *Node) listMQTTLogs(_ context.Context, caller admin.Caller, _ struct{}) ([]string, error) {
+	rules, err := n.Config().MQTTRules()
+	if err != nil {
+		return nil, err
+	}
+	reader := caller.Reader()
+	logs := slices.Concat(rules.Topics(), n.mqttLogTopics())
+	return slices.DeleteFunc(logs, func(topic string) bool { return !reader.SeesTopic(topic) }), nil
+}
+
 // otherTopics is web.Config.OtherTopics.
 func (n *Node) otherTopics(ctx context.Context, client admin.Reader, topic, filter string) (names []string) {
 	isMQTTLog := n.mqtt.isLog(topic) || slices.Contains(n.mqttLogTopics(), topic)

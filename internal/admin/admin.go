@@ -55,6 +55,15 @@ func DefineForHistory[Q, A any](name string) Op[Q, A] {
 	return Op[Q, A]{name, NewRow[Caller, []byte, []byte](check)}
 }
 
+// DefineForAll declares a request that needs no right on the cluster. Its handler must filter the response by the
+// caller's Reader.
+//
+//go:noinline
+func DefineForAll[Q, A any](name string) Op[Q, A] {
+	check := func(Caller, context.Context, []byte) error { return nil }
+	return Op[Q, A]{name, NewRow[Caller, []byte, []byte](check)}
+}
+
 // Audited adds an audit line, such as "finished the upgrade".
 //
 //go:noinline

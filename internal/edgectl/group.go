@@ -22,7 +22,7 @@ func groupCommand() *cli.Command {
 		leaf("list", "", "list all groups", nil, groupList),
 		leaf("describe", "GROUP", "show the members of a group, and how far it has read", nil, groupDescribe),
 		groupResetCommand(),
-		leaf("delete", "GROUP", "delete a group that has no members, with its offsets", nil, groupDelete),
+		groupDeleteCommand(),
 	)
 }
 
@@ -161,14 +161,4 @@ func numberOrDash(n int64) string {
 		return "-"
 	}
 	return strconv.FormatInt(n, 10)
-}
-
-func groupDelete(c *cli.Context) error {
-	name := c.Args().First()
-	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		if err := cl.DeleteGroup(ctx, name); err != nil {
-			return about("group", name, err)
-		}
-		return done(c, "group %s is deleted", name)
-	})
 }

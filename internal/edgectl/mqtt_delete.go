@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"edged/client"
@@ -78,7 +77,7 @@ func (v *singleValue) Set(text string) error {
 func mqttDeleteFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "all", Usage: "select all", DisableDefaultText: true},
-		&cli.BoolFlag{Name: "dry-run", Usage: "list what would be deleted and change nothing", DisableDefaultText: true},
+		dryRunFlag(),
 		yesFlag(),
 	}
 }
@@ -116,8 +115,8 @@ func parseMQTTSelection(c *cli.Context, now time.Time) (mqttSelection, error) {
 	}
 	if glob := given["client"]; glob != "" {
 		var err error
-		pattern := strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(glob))
-		if s.client, err = regexp.Compile("(?s)^" + pattern + "$"); err != nil {
+		s.client, err = compileGlob(glob)
+		if err != nil {
 			return s, usage(c, "--client: %v", err)
 		}
 	}
@@ -288,45 +287,22 @@ type mqttDeletion[T any] struct {
 	send     func(ctx context.Context, chunk []T) (deleted []string, err error)
 }
 
-// mqttDeleted is the shape of mqtt sessions delete --json and mqtt retained delete --json.
-type mqttDeleted[T any] struct {
-	Selected []T      `json:"selected"`
-	Deleted  []string `json:"deleted"` // client ids or topics; none with --dry-run
-}
-
 // run lists the selection, asks, deletes and reports.
-func (d mqttDeletion[T]) run(c *cli.Context) error {
-	dry, count := c.Bool("dry-run"), units.Count(len(d.selected), d.kind)
-	ask := len(d.selected) > 0 && !dry && !c.Bool("yes") && atTerminal(c)
-	var err error
-	if ask { // the list belongs to the question, also if stdout is JSON or a file
-		err = d.table.print(c.App.ErrWriter)
-	} else if len(d.selected) > 0 && !c.Bool("json") {
-		err = d.table.print(c.App.Writer)
-	}
-	if err != nil {
-		return err
-	}
-	if len(d.selected) > 0 && !dry && !confirmed(c, "Delete "+count+"?", "this deletes "+count+d.cost) {
-		return errors.New("nothing was deleted")
-	}
-	result := mqttDeleted[T]{Selected: append([]T{}, d.selected...), Deleted: []string{}}
-	if !dry {
-		if result.Deleted, err = d.sendAll(c); err != nil {
+func (d mqttDeletion[T]) run(c *cli.Context) (err error) {
+	if len(d.selected) > 0 {
+		count := units.Count(len(d.selected), d.kind)
+		if err := confirmSelection(c, d.table, count, "this deletes "+count+d.cost); err != nil {
 			return err
 		}
 	}
-	text := "deleted " + count
-	switch deleted := len(result.Deleted); {
-	case c.Bool("json"):
-		return printJSON(c.App.Writer, result)
-	case dry:
-		text = "would delete " + count
-	case deleted < len(d.selected):
-		text = fmt.Sprintf("deleted %d of %s; the others have changed since they were listed", deleted, count)
+	result := deletionResult[T]{Selected: append([]T{}, d.selected...), Deleted: []string{}}
+	if !c.Bool("dry-run") {
+		result.Deleted, err = d.sendAll(c)
+		if err != nil {
+			return err
+		}
 	}
-	_, err = fmt.Fprintln(c.App.Writer, text)
-	return err
+	return result.print(c, d.kind, othersChanged)
 }
 
 // sendAll deletes the selection. Each request has the whole --timeout.

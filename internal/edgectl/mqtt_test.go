@@ -190,7 +190,7 @@ func TestMQTTSessionsDelete_deletesWhatIsSelected(t *testing.T) {
 		"--all":                       {odd, "plc/1", "plc/2"},
 	} {
 		var got []string
-		for _, s := range edgectlJSON[mqttDeleted[mqttClient]](t, "mqtt sessions delete --dry-run "+args).Selected {
+		for _, s := range edgectlJSON[deletionResult[mqttClient]](t, "mqtt sessions delete --dry-run "+args).Selected {
 			got = append(got, s.Client)
 		}
 		if !slices.Equal(got, want) {
@@ -230,7 +230,8 @@ func TestMQTTRetainedDelete_deletesWhatIsSelected(t *testing.T) {
 	wantExit(t, "mqtt retained delete --all --dry-run", 0, fmt.Sprintf("would delete %d retained messages", len(many)+3))
 	wantExit(t, "mqtt retained delete --older-than 1h", 0, "deleted 0 retained messages")
 	wantExit(t, "mqtt retained delete --user bob", 0, `"odd\x1b[2J"`)
-	if got := edgectlJSON[mqttDeleted[mqttMessage]](t, "mqtt retained delete --filter many/+ --older-than 0"); len(got.Deleted) != len(many) {
+	const deleteMany = "mqtt retained delete --filter many/+ --older-than 0"
+	if got := edgectlJSON[deletionResult[mqttMessage]](t, deleteMany); len(got.Deleted) != len(many) {
 		t.Errorf("%d of %d are deleted", len(got.Deleted), len(many))
 	}
 	wantExit(t, "mqtt retained delete lamp/state", 0, "deleted 1 retained message")

@@ -83,9 +83,7 @@ func topicCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "unset", Usage: "return the setting `KEY` to its default; repeatable"},
 			yesFlag(),
 		}, topicAlter), settingsHelp),
-		leaf("delete", "TOPIC", "delete a topic and all its records", []cli.Flag{
-			yesFlag(),
-		}, topicDelete),
+		topicDeleteCommand(),
 	)
 }
 
@@ -218,6 +216,9 @@ func noteSizeLimit(ctx context.Context, c *cli.Context, cl client.Admin, name st
 }
 
 func topicDelete(c *cli.Context) error {
+	if !namesOnlyOne(c) {
+		return deleteTopics(c)
+	}
 	name := c.Args().First()
 	return withClient(c, func(cl *client.Client) error {
 		warnings, err := topicWarnings(c, cl, name, func(t wire.Topic) []string {

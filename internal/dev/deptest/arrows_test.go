@@ -108,7 +108,7 @@ var arrows = []arrow{
 			"internal/history/keys", "internal/access/pairing", "internal/cluster/stale", "internal/bridge",
 			"internal/listener", "internal/metrics", "internal/data/retention", "internal/data/repair",
 			"internal/data/restore", "internal/progress", "internal/audit", "internal/fair", "node/...", "rights",
-			"internal/mqtt/logsize", "internal/mqtt/mqttmsg", "internal/reopen",
+			"internal/mqtt/logsize", "internal/mqtt/mqttmsg", "internal/reopen", "internal/data/lag",
 			"internal/cluster/timeline",
 			"login", "anywhere", "web", "mqtt", "gossip", "partition", "metadata", "storage", "transport/...", "record",
 			"units",
