@@ -45,7 +45,12 @@ func TestMetadata_countsThePartitionsOnlyAfterAChange(t *testing.T) {
 			for end := time.Now().Add(period); time.Now().Before(end); time.Sleep(7 * time.Millisecond) {
 				for _, n := range nodes {
 					// A change may fall between the answer and the walk, but stale counts stay wrong.
-					if !countsAreRight(t, n) && !countsAreRight(t, n) && !countsAreRight(t, n) {
+					const tries = 3
+					areRight := false
+					for range tries {
+						areRight = areRight || countsAreRight(t, n)
+					}
+					if !areRight {
 						t.Fatalf("%s, node %d has stale counts", when, n.view.Self())
 					}
 				}
