@@ -55,11 +55,11 @@ func (s *Server) DrainSome(ctx context.Context, chosen func(local string) bool) 
 }
 
 // awaitExchanges waits until the connections of a stop have ended, and returns those that have ended by themselves. It
-// closes the others with reason, once patience has ended.
+// closes the others with reason, once the deadline has passed.
 //
-// Patience is for clients that do not answer, and for a cluster that cannot write. A slow disk does answer in the end,
+// The deadline is for silent clients, and for a cluster that cannot write. A slow disk does answer in the end,
 // and a close before that would double a QoS 2 message. So such a connection stays, up to mqttmsg.SlowStopTimeout.
-func (s *Server) awaitExchanges(patience context.Context, owed []*conn, reason error) (finished map[*conn]bool) {
+func (s *Server) awaitExchanges(deadline context.Context, owed []*conn, reason error) (finished map[*conn]bool) {
 	began := time.Now()
 	finished = map[*conn]bool{}
 	// open holds when each open connection was last seen to wait for the disk.
@@ -69,7 +69,7 @@ func (s *Server) awaitExchanges(patience context.Context, owed []*conn, reason e
 	}
 	for len(open) > 0 {
 		time.Sleep(stopPoll)
-		isOverdue := patience.Err() != nil
+		isOverdue := deadline.Err() != nil
 		diskMayAnswer := time.Since(began) < mqttmsg.SlowStopTimeout && s.lastingOutage(statePartition) == nil
 		for c := range open {
 			// The look and the close share the lock, so that no PUBREL comes between them.

@@ -15,14 +15,14 @@ import (
 	serving "edged/mqtt"
 )
 
-// handoverPatience is the time that a node gives to DrainSome.
-const handoverPatience = 3 * time.Second
+// handoverTimeout is the time that a node gives to DrainSome.
+const handoverTimeout = 3 * time.Second
 
 // plannedStops are the two ways in which a node ends its connections on purpose.
 var plannedStops = map[string]func(*serving.Server){
 	"stop": (*serving.Server).Close,
 	"handover": func(s *serving.Server) {
-		ctx, cancel := context.WithTimeout(context.Background(), handoverPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), handoverTimeout)
 		defer cancel()
 		s.DrainSome(ctx, func(string) bool { return true })
 	},
@@ -175,7 +175,7 @@ func TestStop_waitsForTheSlowWriteOfACleanSession(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inLiveWorld(t, 1, func(w *liveWorld) {
 				d := w.connect(0, "d")
-				w.change(func() { w.sync = handoverPatience + time.Second })
+				w.change(func() { w.sync = handoverTimeout + time.Second })
 				d.says(t, "d", "publish", "t", "slow", "qos=2")
 				<-time.After(100 * time.Millisecond)
 				w.running.Go(func() { stop(w.nodes[0].server) })

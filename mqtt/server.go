@@ -446,10 +446,10 @@ func (s *Server) Close() {
 			owed = append(owed, c)
 		}
 	}
-	patience, endPatience := context.WithTimeout(s.ctx, lastAckTimeout)
-	defer endPatience()
+	deadline, cancelDeadline := context.WithTimeout(s.ctx, lastAckTimeout)
+	defer cancelDeadline()
 	s.flushOwn(StateTopic)
-	s.awaitExchanges(patience, owed, errStopping)
+	s.awaitExchanges(deadline, owed, errStopping)
 
 	// The time that a slow disk has added to lastAckTimeout does not count.
 	ctx, cancel := context.WithTimeout(s.ctx, closeTimeout-min(time.Since(began), lastAckTimeout))

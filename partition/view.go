@@ -78,7 +78,7 @@ func NewPartition(id record.GroupID) *Partition {
 // View is the state as of now.
 func (p *Partition) View() *View { return p.view.Load() }
 
-// setView publishes a view. The revision rises afterwards, so whoever reads the new revision also reads the new view.
+// setView publishes a view. The revision rises afterwards, so a reader of the new revision sees the new view.
 func (p *Partition) setView(v *View) {
 	p.view.Store(v)
 	if p.revision != nil {

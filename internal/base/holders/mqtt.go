@@ -18,7 +18,7 @@ func (s Survey) preferred() []string {
 func (s Survey) shouldYield(n Node) bool { return n.MQTT.IsLacking() && len(s.preferred()) > 0 }
 
 // YieldFindings returns a finding if the only holder should have yielded to a node that serves MQTT. That is so for two
-// seconds in each such handover, and for good if the holder runs release 0.10 or older.
+// seconds in each such handover, and permanently if the holder runs release 0.10 or older.
 func (s Survey) YieldFindings() []finding.Finding {
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Holds && s.shouldYield(n) })
 	if i < 0 || len(s.Holders()) > 1 {
