@@ -196,7 +196,7 @@ func (p *Picture) Banned(id record.NodeID) bool {
 // ReplicasOn returns what the node is to hold, by topic name and partition. It walks every
 // partition of the cluster.
 func (p *Picture) ReplicasOn(node record.NodeID) []Held {
-	var held []Held
+	held := make([]Held, 0, p.partitions) // Growing the slice would cost more than the walk.
 	for _, t := range p.byName {
 		for n, part := range t.Partitions {
 			at := Location{t, int32(n), part}
@@ -206,6 +206,9 @@ func (p *Picture) ReplicasOn(node record.NodeID) []Held {
 				held = append(held, Held{at, r, true})
 			}
 		}
+	}
+	if len(held) == 0 {
+		return nil
 	}
 	return held
 }

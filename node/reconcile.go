@@ -31,6 +31,16 @@ const busyInterval = 200 * time.Millisecond
 // for the replica.
 const assignRetry = 50 * time.Millisecond
 
+// restPerHundredPartitions is how long the reconciler rests after a round, for each hundred partitions of the cluster.
+const restPerHundredPartitions = 5 * time.Millisecond
+
+// restAfterRound returns the time after a round in which a change starts no further round. A round visits every
+// partition several times, so without a rest a burst of new topics would cost the square of their number.
+func restAfterRound(partitions int) time.Duration {
+	hundreds := time.Duration(partitions / 100)
+	return min(hundreds*restPerHundredPartitions, busyInterval)
+}
+
 // reconcileSignals holds what other goroutines pass to the reconcile goroutine.
 type reconcileSignals struct {
 	changed chan struct{} // capacity 1: run a round now
@@ -87,6 +97,7 @@ func (n *Node) runReconcile(ctx context.Context) {
 	r := &reconciler{n: n, assigned: map[record.GroupID]assignedVersion{}, removing: map[metadata.Tombstone]bool{}}
 	timer := time.NewTimer(reconcileEvery)
 	defer timer.Stop()
+	var restEnds time.Time
 	for {
 		select {
 		case <-n.signals.changed:
@@ -98,6 +109,11 @@ func (n *Node) runReconcile(ctx context.Context) {
 		}
 		pause := reconcileEvery
 		if n.view.Host() != nil && !n.shutdown.stopping.Load() {
+			if rest := time.Until(restEnds); rest > 0 {
+				r.followChange()
+				timer.Reset(rest)
+				continue
+			}
 			r.blocked = nil
 			if r.reconcile() {
 				pause = busyInterval
@@ -108,6 +124,7 @@ func (n *Node) runReconcile(ctx context.Context) {
 				pause = min(pause, removalCheckInterval)
 			}
 			n.progress.Set(progress.Metadata, r.blocked)
+			restEnds = time.Now().Add(restAfterRound(n.view.Picture().PartitionCount()))
 		}
 		timer.Reset(pause)
 	}
@@ -118,6 +135,22 @@ func (r *reconciler) report(task string, err error, advice string) {
 	if err != nil {
 		r.blocked = append(r.blocked, progress.Blocked{Task: task, Err: err, Advice: advice})
 	}
+}
+
+// followChange does the steps of a round for which clients and other nodes wait. It runs during the rest after a round,
+// and a whole round follows when that rest ends.
+func (r *reconciler) followChange() {
+	n := r.n
+	asOf := n.view.Host().Partition(record.MetadataGroup).Applied() // The picture is read later, and includes it.
+	p := n.view.Picture()
+	if p.Banned(n.ident.Get().Node) {
+		return
+	}
+	r.connect(p)
+	n.placement.PublishLeaders(p)
+	r.assignReplicas(p, asOf)
+	n.mqtt.server().TopicsChanged()
+	n.ports.router.TopicsChanged()
 }
 
 // reconcile runs one round. more is true if the next one should follow after busyInterval.
