@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"edged/transport/wire"
 )
@@ -63,7 +64,16 @@ func (a Admin) AbortTransaction(ctx context.Context, id string) error {
 
 // OpenTransactions lists the transactions that are open in the partitions of all live nodes, sorted.
 func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, error) {
-	all, err := listAtLiveNodes(ctx, a.c, mayLead, a.openTransactionsOn)
+	return a.OpenTransactionsWithin(ctx, 0)
+}
+
+// OpenTransactionsWithin is OpenTransactions with a timeout for each page that a node sends. So a silent node ends the
+// listing early, and a long listing may take all the time of ctx. With 0, only ctx bounds the wait.
+func (a Admin) OpenTransactionsWithin(ctx context.Context, pageTimeout time.Duration) ([]wire.OpenTransaction, error) {
+	list := func(ctx context.Context, r route) ([]wire.OpenTransaction, error) {
+		return a.openTransactionsOn(ctx, r, pageTimeout)
+	}
+	all, err := listAtLiveNodes(ctx, a.c, mayLead, list)
 	if err != nil {
 		return nil, err
 	}
@@ -71,19 +81,33 @@ func (a Admin) OpenTransactions(ctx context.Context) ([]wire.OpenTransaction, er
 	return slices.Compact(all), nil // a partition that changed its leader meanwhile is there twice
 }
 
-func (a Admin) openTransactionsOn(ctx context.Context, r route) (all []wire.OpenTransaction, err error) {
-	req := &wire.OpenTransactionsRequest{}
-	for {
-		var page wire.OpenTransactionsResponse
-		if err := a.c.ask(ctx, r, req, &page); err != nil {
+func (a Admin) openTransactionsOn(
+	ctx context.Context, r route, pageTimeout time.Duration,
+) (all []wire.OpenTransaction, err error) {
+	for after := (wire.OpenTransaction{}); ; {
+		page, err := a.openTransactionsAfter(ctx, r, after, pageTimeout)
+		if err != nil {
 			return nil, err
 		}
 		all = append(all, page.Open...)
 		if !page.More || len(page.Open) == 0 {
 			return all, nil
 		}
-		req.After = all[len(all)-1]
+		after = all[len(all)-1]
 	}
+}
+
+// openTransactionsAfter asks for one page. A timeout of 0 is none.
+func (a Admin) openTransactionsAfter(
+	ctx context.Context, r route, after wire.OpenTransaction, timeout time.Duration,
+) (page wire.OpenTransactionsResponse, err error) {
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	err = a.c.ask(ctx, r, &wire.OpenTransactionsRequest{After: after}, &page)
+	return page, err
 }
 
 // AbortInPartition aborts one of OpenTransactions in its partition alone. Use it only if no coordinator knows the

@@ -20,13 +20,6 @@ func nodeTimeout(ctx context.Context) time.Duration {
 	return max(time.Until(deadline)/nodeShare, describeTimeout)
 }
 
-// listBriefly calls a listing that needs the answers of several nodes, and waits for them at most for nodeTimeout.
-func listBriefly[T any](ctx context.Context, list func(context.Context) ([]T, error)) ([]T, error) {
-	ctx, cancel := context.WithTimeout(ctx, nodeTimeout(ctx))
-	defer cancel()
-	return list(ctx)
-}
-
 // askLive asks the live nodes at once. The other nodes have no entry among the answers.
 func askLive[V any](
 	ctx context.Context, timeout time.Duration, nodes []wire.Node, ask func(context.Context, wire.Node) (V, error),

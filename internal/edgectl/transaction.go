@@ -57,14 +57,14 @@ type transactionReport struct {
 type transactionSource interface {
 	Transactions(context.Context) ([]wire.Transaction, error)
 	Transaction(ctx context.Context, id string) (wire.Transaction, error)
-	OpenTransactions(context.Context) ([]wire.OpenTransaction, error)
+	OpenTransactionsWithin(ctx context.Context, pageTimeout time.Duration) ([]wire.OpenTransaction, error)
 }
 
 // reportTransactions asks the partitions before and after the coordinators. A coordinator knows a transaction from before
 // a partition opens it until after that has ended it. So one that is open both times, and unknown in between, hangs.
 // With an error the report has the ids that are known, and nothing that hangs.
 func reportTransactions(ctx context.Context, cl transactionSource) (transactionReport, error) {
-	before, openErr := listBriefly(ctx, cl.OpenTransactions)
+	before, openErr := cl.OpenTransactionsWithin(ctx, nodeTimeout(ctx))
 	all, err := cl.Transactions(ctx)
 	r := transactionReport{append([]wire.Transaction{}, all...), []wire.OpenTransaction{}}
 	if err = cmp.Or(err, openErr); err != nil {
@@ -87,7 +87,7 @@ func reportTransactions(ctx context.Context, cl transactionSource) (transactionR
 	if len(before) == 0 {
 		return r, nil
 	}
-	after, err := listBriefly(ctx, cl.OpenTransactions)
+	after, err := cl.OpenTransactionsWithin(ctx, nodeTimeout(ctx))
 	for _, o := range after {
 		if slices.Contains(before, o) {
 			r.Hanging = append(r.Hanging, o)

@@ -5,12 +5,13 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"edged/record"
 	"edged/transport/wire"
 )
 
-// scriptedTransactions answers OpenTransactions with one list after the other.
+// scriptedTransactions answers OpenTransactionsWithin with one list after the other.
 type scriptedTransactions struct {
 	open  [][]wire.OpenTransaction
 	known wire.Transaction
@@ -25,7 +26,9 @@ func (s *scriptedTransactions) Transaction(context.Context, string) (wire.Transa
 	return s.known, nil
 }
 
-func (s *scriptedTransactions) OpenTransactions(context.Context) (open []wire.OpenTransaction, _ error) {
+func (s *scriptedTransactions) OpenTransactionsWithin(
+	context.Context, time.Duration,
+) (open []wire.OpenTransaction, _ error) {
 	open, s.open = slices.Clone(s.open[0]), s.open[1:]
 	return open, nil
 }
