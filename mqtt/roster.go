@@ -92,18 +92,21 @@ func (s *Server) HasSessions() bool {
 	}
 }
 
-// AwaySessions returns the first sessions without a connection that a query selects, and counts all that it selects.
+// AwaySessions counts the sessions without a connection that a query selects. It returns those whose clients have left
+// last, so that abandoned sessions hide no device that sleeps. The list is sorted by id.
 func (s *Server) AwaySessions(q roster.Query) (first []roster.Session, count int64) {
-	ids := s.hub.awayIDs()
+	away := s.hub.awayClients()
 	if q.Search != "" { // Without a search, only the sessions that are listed have to be unpacked.
-		ids = slices.DeleteFunc(ids, func(id string) bool { return !s.hub.sessionMatches(id, q) })
+		away = slices.DeleteFunc(away, func(c awayClient) bool { return !s.hub.sessionMatches(c.id, q) })
 	}
-	slices.Sort(ids)
+	slices.SortFunc(away, func(a, b awayClient) int {
+		return cmp.Or(cmp.Compare(b.sinceMs, a.sinceMs), strings.Compare(a.id, b.id))
+	})
 	first = []roster.Session{}
-	count = int64(len(ids))
+	count = int64(len(away))
 	var room roster.Room
-	for _, id := range ids {
-		session, isAway := s.hub.awaySession(id)
+	for _, c := range away {
+		session, isAway := s.hub.awaySession(c.id)
 		if !isAway { // The client has returned meanwhile, or its session has ended.
 			count--
 			continue
@@ -113,20 +116,30 @@ func (s *Server) AwaySessions(q roster.Query) (first []roster.Session, count int
 		}
 		first = append(first, session)
 	}
+	slices.SortFunc(first, func(a, b roster.Session) int { return strings.Compare(a.ID, b.ID) })
 	return first, count
 }
 
-// awayIDs returns the client ids of the persistent sessions that have no connection.
-func (h *hub) awayIDs() []string {
+// awayClient says since when the client of a session is away.
+type awayClient struct {
+	id      string
+	sinceMs int64 // 0 if the end of the connection has no time
+}
+
+// awayClients returns the clients of the persistent sessions that have no connection.
+func (h *hub) awayClients() []awayClient {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	ids := slices.AppendSeq(make([]string, 0, len(h.table.Away)), maps.Keys(h.table.Away))
+	all := make([]awayClient, 0, len(h.table.Away))
+	for id, p := range h.table.Away {
+		all = append(all, awayClient{id, p.AwaySince()})
+	}
 	for id, e := range h.table.Active {
 		if e.Ended && e.Expiry > 0 {
-			ids = append(ids, id)
+			all = append(all, awayClient{id, cmp.Or(e.EndedAt, e.EndedAround)})
 		}
 	}
-	return ids
+	return all
 }
 
 func (h *hub) sessionMatches(id string, q roster.Query) bool {

@@ -101,7 +101,7 @@ func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 	b.shows("#refusals", "192.0.2.0", `<img src=x>\u202e`, "user plc7", "12 times", "password is wrong", "Correct the",
 		"refusals of pi3 are missing")
 	b.shows("#listeners", "Only its own machine", "pi3 is away")
-	b.shows("#roster", "Connected: 10,000", "the first 200", "(no id)", "192.0.2.7:51234",
+	b.shows("#roster", "Connected: 10,000", "9,800 more", "(no id)", "192.0.2.7:51234",
 		"MQTT 3.1.1", "no TLS", "hall/#")
 	b.shows("#absent", "at most 12 messages waiting")
 	b.equals(countOf("#clients img"), "0")

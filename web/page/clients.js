@@ -60,10 +60,10 @@ function drawRefusals(answer) {
   setText($("refusals-note"), none + missing);
 }
 
-// fill shows the first entries of a list that the node has cut.
+// fill shows the entries of a list that the node has cut.
 function fill(id, title, all, entries) {
   setText($("h-" + id), title + ": " + number(all) + (search() ? " found" : ""));
-  setText($(id + "-note"), all > entries.length ? "These are the first " + entries.length + ". Search for the others." : "");
+  setText($(id + "-note"), all > entries.length ? number(all - entries.length) + " more. Search for them." : "");
   setChildren($(id), entries);
 }
 

@@ -1,6 +1,7 @@
 package mqttstate
 
 import (
+	"cmp"
 	"encoding/binary"
 	"reflect"
 	"slices"
@@ -31,11 +32,12 @@ type packed struct {
 	changed record.Offset
 }
 
-// packedHead is what a sweep needs of a packed session.
+// packedHead is what a sweep or a list needs of a packed session.
 type packedHead struct {
 	expiry      uint32
 	endedAt     time.Duration // Entry.SawEndAt, since Packer.Epoch
 	endedAtWall int64         // StoredSession.EndedAt
+	aroundShift int64         // StoredSession.EndedAround, less endedAtWall
 }
 
 // Packer packs and unpacks the sessions of one table. A copy unpacks what was packed before it, without a lock.
@@ -75,7 +77,7 @@ func (r *packReader) text() string {
 }
 
 func (r *packReader) head() packedHead {
-	return packedHead{uint32(r.number()), time.Duration(r.number()), r.number()}
+	return packedHead{uint32(r.number()), time.Duration(r.number()), r.number(), r.number()}
 }
 
 func bit(set bool) int64 {
@@ -94,12 +96,12 @@ func (k *Packer) Pack(e *Entry) (packed, bool) {
 		k.Epoch = e.SawEndAt
 	}
 	b := make(packBuffer, 0, 512)
-	b.number(int64(e.Expiry), int64(e.SawEndAt.Sub(k.Epoch)), e.EndedAt, e.size)
+	b.number(int64(e.Expiry), int64(e.SawEndAt.Sub(k.Epoch)), e.EndedAt, e.EndedAround-e.EndedAt, e.size)
 	b.text(e.User)
 	b.text(e.Host)
 	b.text(string(e.Scope))
 	b.number(int64(e.By), bit(e.Bound), bit(e.Anonymous), int64(e.Password), int64(e.Owner.Node), int64(e.Owner.Boot), int64(e.Owner.Conn),
-		bit(e.Clean), bit(e.Handoff), e.EndedAround-e.EndedAt, int64(e.Claimed), e.Seq, int64(e.LastID),
+		bit(e.Clean), bit(e.Handoff), int64(e.Claimed), e.Seq, int64(e.LastID),
 		int64(e.ChangedAt.Sub(e.SawEndAt)), int64(len(e.Subs)))
 	before := ""
 	for _, sub := range e.Subs {
@@ -145,7 +147,8 @@ func (k *Packer) unpack(p packed) *Entry {
 	e.size, e.User, e.Host, e.Scope = r.number(), r.text(), r.text(), Scope(r.text())
 	e.By, e.Bound, e.Anonymous, e.Password = rights.Proof(r.number()), r.number() != 0, r.number() != 0, uint16(r.number())
 	e.Owner = Owner{Process{record.NodeID(r.number()), record.BootID(r.number())}, uint64(r.number())}
-	e.Clean, e.Handoff, e.EndedAround = r.number() != 0, r.number() != 0, e.EndedAt+r.number()
+	e.Clean, e.Handoff = r.number() != 0, r.number() != 0
+	e.EndedAround = head.endedAtWall + head.aroundShift
 	e.Claimed, e.Seq, e.LastID = record.Offset(r.number()), r.number(), uint16(r.number())
 	e.ChangedAt = e.SawEndAt.Add(time.Duration(r.number()))
 	before := ""
@@ -221,6 +224,13 @@ func (k *Packer) TimeLeft(p packed, now, clock time.Time) time.Duration {
 	r := packReader(p.data)
 	head := r.head()
 	return Seconds(head.expiry) - ageOf(k.Epoch.Add(head.endedAt), head.endedAtWall, now, clock)
+}
+
+// AwaySince returns when the client left, in ms since 1970 by a clock that may be wrong, or 0.
+func (p packed) AwaySince() int64 {
+	r := packReader(p.data)
+	head := r.head()
+	return cmp.Or(head.endedAtWall, head.endedAtWall+head.aroundShift)
 }
 
 // Charge returns what a packed session counts against its holder's share. An index does not change it. size is that of
