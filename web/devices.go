@@ -20,6 +20,7 @@ func (s *Server) askDevices(r *http.Request, req devices.Request, timeout time.D
 	}
 	l, err := devices.List.Call(ctx, s.cfg.Cluster.Admin(), req)
 	l.Restrict(s.ReaderOf(r).SeesKey)
+	l.Omitted = 0 // The count is not that of the client's devices.
 	return l, err
 }
 
@@ -33,7 +34,7 @@ func (s *Server) listDevices(w http.ResponseWriter, r *http.Request) {
 	var l devices.Listing
 	err := x.memory.grow(ctx, answerBytes/2)
 	if err == nil {
-		l, err = s.askDevices(r, devices.Request{}, clusterTimeout)
+		l, err = s.askDevices(r, devices.Request{Search: r.URL.Query().Get("search")}, clusterTimeout)
 	}
 	if err != nil {
 		s.fail(w, "", err)

@@ -16,6 +16,7 @@ import (
 // parameters are those that each route knows. A route that is not listed has none.
 var parameters = map[string][]string{
 	"GET /api/clients":     {"search", "limit", "after"},
+	"GET /devices":         {"search"},
 	"PATCH /devices":       {"id"},
 	"DELETE /devices":      {"id"},
 	"POST /topics/{topic}": {"key", "partition", "lines"},

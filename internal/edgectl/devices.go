@@ -23,6 +23,7 @@ which raises the alarm. "late" is a guess, and "old" values may no longer be tru
 	devicesBehind  = "the node has not read all messages yet, so more devices may be dead"
 	devicesLeftOut = "some devices or their names are left out: " +
 		"there are too many MQTT topics, or a topic or a discovery message is too long"
+	devicesOmitted = "devices that the list has no room for: %d; show one with: edgectl devices describe DEVICE\n"
 	// shownValues is how many values count as main values if the node marks none, as release 0.4 does.
 	shownValues = 3
 	// shownDead bounds the dead devices in the status.
@@ -54,6 +55,23 @@ func listDevices(ctx context.Context, c *cli.Context, cl client.Admin) (devices.
 	return l, err
 }
 
+// listDevicesWith is listDevices, and adds the devices that a word may name although the list has no room for them.
+func listDevicesWith(ctx context.Context, c *cli.Context, cl client.Admin, word string) (devices.Listing, error) {
+	l, err := listDevices(ctx, c, cl)
+	if err != nil || !l.Truncated {
+		return l, err
+	}
+	// A node of release 0.10 selects only by id.
+	for _, req := range []devices.Request{{ID: word}, {Search: word}} {
+		found, err := devices.List.Call(ctx, cl, req)
+		if err != nil {
+			return l, err
+		}
+		l.Devices = append(l.Devices, found.Devices...)
+	}
+	return l, nil
+}
+
 // withAllValues asks for the values of a device that a list has no room for.
 func withAllValues(ctx context.Context, cl client.Admin, d devices.Device) (devices.Device, error) {
 	if d.MoreValues == 0 {
@@ -78,7 +96,7 @@ func devicesList(c *cli.Context) error {
 			return printJSON(c.App.Writer, l)
 		case !l.Complete:
 			_, _ = fmt.Fprintln(c.App.ErrWriter, devicesBehind)
-		case l.Truncated:
+		case l.Truncated && l.Omitted == 0:
 			_, _ = fmt.Fprintln(c.App.ErrWriter, devicesLeftOut)
 		case len(l.Devices) == 0:
 			return done(c, "no device has sent an MQTT message yet")
@@ -98,6 +116,9 @@ func devicesList(c *cli.Context) error {
 		}
 		if hidden > 0 {
 			echo(c, fmt.Sprintf("hidden devices: %d; list them with: edgectl devices --all", hidden))
+		}
+		if l.Omitted > 0 {
+			_, _ = fmt.Fprintf(c.App.ErrWriter, devicesOmitted, l.Omitted)
 		}
 		return nil
 	})
@@ -171,7 +192,7 @@ func seenText(d devices.Device) string {
 
 func devicesDescribe(c *cli.Context) error {
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		l, err := listDevices(ctx, c, cl)
+		l, err := listDevicesWith(ctx, c, cl, c.Args().First())
 		if err != nil {
 			return err
 		}
@@ -248,7 +269,7 @@ func devicesForget(c *cli.Context) error {
 }
 
 func forgetByName(ctx context.Context, c *cli.Context, cl client.Admin, name string) (id string, _ error) {
-	l, err := listDevices(ctx, c, cl)
+	l, err := listDevicesWith(ctx, c, cl, name)
 	if err != nil {
 		return "", err
 	}
@@ -273,7 +294,7 @@ func deadDeviceRows(t *table, l devices.Listing) {
 	for _, d := range l.Devices[:min(len(l.Devices), shownDead)] {
 		t.row("dead device", printable(fmt.Sprintf("%s: %s; last seen %s", d.Name, d.Why, seenText(d))))
 	}
-	if more := len(l.Devices) - shownDead; more > 0 {
+	if more := len(l.Devices) + int(l.Omitted) - shownDead; more > 0 {
 		t.row("dead devices", fmt.Sprintf("%d more; see: edgectl devices", more))
 	}
 	if l.Truncated {

@@ -50,11 +50,11 @@ func devicesSet(c *cli.Context) error {
 		return err
 	}
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		l, err := listDevices(ctx, c, cl)
+		l, err := listDevicesWith(ctx, c, cl, change.ID)
 		if err != nil {
 			return err
 		}
-		// The node may know an id that the list lacks: the list is bounded, and has only what the user may read.
+		// The node may know an id that the list lacks, because the list has only what the user may read.
 		d, unlisted := findDevice(l.Devices, change.ID)
 		if unlisted == nil && !hasPart(d, change.ID) {
 			change.ID = d.ID

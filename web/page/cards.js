@@ -1,6 +1,6 @@
 // The first screen: the cards of the devices, and the folds that hold most of them.
 import {$, count, make, number, setItems, setText, unmarked} from "./text.js";
-import {failure, forget, keyLink, lastSeen, listing, watch, watchButton} from "./devices.js";
+import {failure, forget, keyLink, lastSeen, listing, searchAgain, watch, watchButton} from "./devices.js";
 import {arrange} from "./arrange.js";
 
 const mostCards = 300, mostHints = 8, mostRemembered = 200;
@@ -32,8 +32,9 @@ function draw() {
   const focused = document.activeElement.closest("#lists li");
   setItems($("lists"), arrange(found, words.length > 0).map(list));
   if (focused && !$("lists").contains(document.activeElement)) follow(focused.dataset.id);
-  $("device-tools").hidden = !all.length;
-  setText($("h-devices"), (words.length ? number(found.length) + " of " : "") + count(all.length, "device"));
+  const total = listing?.total ?? 0;
+  $("device-tools").hidden = !total;
+  setText($("h-devices"), (words.length ? number(found.length) + " of " : "") + count(total, "device"));
   setText($("devices-note"), failure || note());
 }
 
@@ -43,19 +44,24 @@ function follow(id) {
   (item?.querySelector("a") ?? $("h-devices")).focus({preventScroll: true});
 }
 
+const more = n => number(n) + " more. Find them by name.";
+
 function note() {
   if (!listing.complete) return "Reading stored messages … Until then, the values are old.";
+  if (listing.omitted) return more(listing.omitted);
   return listing.truncated ? "Some devices are left out. Last values has their topics." : "";
 }
 
 function list({id, title, devices}) {
   const e = make("div"), head = make("h2"), items = make("ul", undefined, id === "late" ? "rows" : "cards");
-  const shown = title === undefined || open.has(id) ? devices.slice(0, mostCards) : [];
+  const ranked = [...devices].sort((a, b) => b.watched - a.watched || b.messages - a.messages);
+  const kept = new Set(ranked.slice(0, mostCards));
+  const shown = title === undefined || open.has(id) ? devices.filter(d => kept.has(d)) : [];
   const isCut = shown.length > 0 && shown.length < devices.length;
   e.dataset.id = id;
   if (title !== undefined) head.append(foldButton(id, title, devices));
   items.append(...shown.map(d => id === "late" ? lateRow(d) : card(d, title)));
-  e.append(head, items, make("p", isCut ? `The first ${mostCards} are shown. Find the others by name.` : "", "soft"));
+  e.append(head, items, make("p", isCut ? more(devices.length - mostCards) : "", "soft"));
   return e;
 }
 
@@ -120,5 +126,5 @@ $("lists").onclick = async ({target}) => {
   }
   draw();
 };
-$("find-device").oninput = draw;
+$("find-device").oninput = () => { searchAgain(); draw() };
 addEventListener("devices", draw);

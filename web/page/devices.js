@@ -1,6 +1,6 @@
 // The node's listing of devices, links to them, and the requests that change them.
-import {duration, make, unmarked, wrap} from "./text.js";
-import {Poll, get, link, withTimeout} from "./address.js";
+import {$, duration, make, unmarked, wrap} from "./text.js";
+import {Poll, address, get, link, withTimeout} from "./address.js";
 
 // listing is the last answer, with the node's time in "at". failure says why there is no newer answer.
 export let listing = null, failure = "";
@@ -13,7 +13,7 @@ export function deviceOf({topic, key, device}) {
   const all = listing?.devices.filter(d => topicOf(d, key) === topic && d.keys.includes(key)) ?? [];
   return all.length === 1 ? all[0] : all.find(d => d.id === device);
 }
-export const hasNoDevices = () => listing ? !listing.devices.length : failure !== "";
+export const hasNoDevices = () => listing ? !listing.total : failure !== "";
 export const lastSeen = d => d.not_heard ? "at an unknown time" : duration(listing.at - d.last_seen_ms) + " ago";
 
 // keyLink returns a link to one of a device's keys.
@@ -27,9 +27,13 @@ export function keyLink(d, key, ...children) {
 export const devices = new Poll(async signal => {
   const began = Date.now();
   try {
-    const r = await get("devices", withTimeout(signal)), got = await r.json();
+    const ask = search => get("devices?search=" + encodeURIComponent(search), withTimeout(signal));
+    const r = await ask(""), search = address().key ?? $("find-device").value;
+    let got = await r.json();
+    const total = (got.devices?.length ?? 0) + (got.omitted ?? 0);
+    if (got.omitted && search) got = await (await ask(search)).json();
     // Ages go by the node's clock, as the timestamps do.
-    listing = {...got, devices: got.devices ?? [], at: Date.parse(r.headers.get("Date")) || began};
+    listing = {...got, total, devices: got.devices ?? [], at: Date.parse(r.headers.get("Date")) || began};
     failure = "";
   } catch (e) {
     if (signal.aborted) return 0;
@@ -38,6 +42,14 @@ export const devices = new Poll(async signal => {
   dispatchEvent(new Event("devices"));
   return Math.max(3000, 10 * (Date.now() - began));
 });
+
+// The node searches a list that is cut, after a pause in typing.
+export function searchAgain() {
+  if (!listing || listing.total === listing.devices.length) return;
+  devices.restart(250);
+  setTimeout(() => devices.tick(true), 260);
+}
+addEventListener("hashchange", searchAgain);
 
 async function change(d, request) {
   await get("devices?id=" + encodeURIComponent(d.id), withTimeout(new AbortController().signal), request);

@@ -16,9 +16,6 @@ import (
 	"edged/transport/wire"
 )
 
-// maxListed bounds the devices of a Listing.
-const maxListed = 2000
-
 // sorted collects devices, and lists the dead first, then the pinned, then the late, and each kind by name.
 type sorted map[string]Device
 
@@ -68,15 +65,15 @@ func (w *Watcher) List(ctx context.Context, caller admin.Caller, req Request) (L
 
 // ListFor lists the devices as a client sees them.
 func (w *Watcher) ListFor(ctx context.Context, client admin.Reader, req Request) (l Listing, err error) {
+	if len(req.Search) > maxSearchBytes {
+		return l, invalid("the search has %d bytes; at most %d are allowed", len(req.Search), maxSearchBytes)
+	}
 	if req.Reported {
 		l = w.reported(client.SeesKey)
 	} else {
 		l, err = w.readAndList(ctx, client.SeesKey, req.ID)
 	}
-	if len(l.Devices) > maxListed {
-		l.Devices = l.Devices[:maxListed]
-		l.Truncated = true
-	}
+	l.narrow(req.Search)
 	return l, err
 }
 
@@ -108,6 +105,7 @@ func (w *Watcher) listing(mayRead reader, only string) Listing {
 				d := g.Device
 				d.Values = slices.Clone(values[:min(len(values), most)])
 				d.MoreValues = len(values) - len(d.Values)
+				d.Messages = g.countMessages()
 				if t.completeAt == 0 && !d.NotHeard {
 					d.markOld()
 				}

@@ -46,6 +46,9 @@ type Request struct {
 	Reported bool `json:"reported"`
 	// ID, if set, selects the devices with that id, and with more of their values.
 	ID string `json:"id,omitempty"`
+	// Search, if set, selects the devices that have each of its words in their name, id, room or keys, in any letter
+	// case. Release 0.10 ignores the search.
+	Search string `json:"search,omitempty"`
 }
 
 // Listing holds devices: the dead first, then the pinned, then the late.
@@ -53,6 +56,8 @@ type Listing struct {
 	Complete  bool     `json:"complete"` // the node has read its logs to the end
 	Truncated bool     `json:"truncated"`
 	Devices   []Device `json:"devices"`
+	// Omitted counts the reader's devices that the request selects, and that Devices has no room for.
+	Omitted int32 `json:"omitted,omitempty"`
 }
 
 // Device is the sender of some keys of a log topic.
@@ -70,6 +75,8 @@ type Device struct {
 	KeyTopics map[string]string `json:"key_topics,omitempty"`
 	// MoreValues counts the values that Values has no room for.
 	MoreValues int `json:"more_values,omitempty"`
+	// Messages is about how many messages the node has read of the device. Only a list with values has the count.
+	Messages int64 `json:"messages,omitempty"`
 	// Watched means that the device's death would raise an alarm. Watch says how, or why not.
 	Watched bool   `json:"watched"`
 	Watch   string `json:"watch"`
