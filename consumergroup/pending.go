@@ -207,6 +207,7 @@ func (s *State) commitPending(p *pendingGroup, producer int64, index uint64) {
 		for _, t := range c.offsets.Topics {
 			if j, ok := g.find(t.Name); !ok || g.topics[j].first <= t.First {
 				s.grow(g, g.commit(&t, c.offsets.At, index, s.extended))
+				s.readers.update(g, t.Name)
 			}
 		}
 		g.changed = index

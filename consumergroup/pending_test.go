@@ -76,6 +76,7 @@ func TestPending_theLastOffsetOfTheLogThatIsCommittedCounts(t *testing.T) {
 				wantError(t, w.step("g", ends[open[p]], p, open[p]), nil)
 				delete(open, p)
 			}
+			checkOffsetsIn(t, w.state)
 			want, unstable := record.Offset(-1), false
 			for i, o := range log {
 				if o.partition == partition && ends[o.serial] == txn.Commit {

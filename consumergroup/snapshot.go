@@ -71,10 +71,12 @@ func (s *State) Restore(data []byte) error {
 		m[g.Name] = g
 		names[i] = g.Name
 	}
+	readers := indexReaders(groups)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.groups, s.bytes, s.applied, s.epoch = m, size, h.applied, h.epoch
 	s.names = names
+	s.readers = readers
 	s.txn, s.extended = more.txn, len(data) > 0 && data[0] == 3
 	s.skipped.Store(h.skipped)
 	return nil

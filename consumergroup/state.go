@@ -17,6 +17,7 @@ type State struct {
 	mu       sync.RWMutex // held by Apply and Restore while they write, by others while they read
 	groups   map[string]*storedGroup
 	names    sortedNames   // the keys of groups
+	readers  readerIndex   // the groups of each topic
 	bytes    int           // upper bound of the snapshot, without what every snapshot has
 	applied  uint64        // index of the last command
 	epoch    record.Epoch  // of the newest coordinator; commands of other epochs are refused
@@ -161,6 +162,7 @@ func (c *CommitOffsets) apply(s *State, index uint64) error {
 	}
 	for _, t := range c.Topics {
 		s.grow(g, g.commit(&t, c.At, index, s.extended))
+		s.readers.update(g, t.Name)
 	}
 	g.changed = index
 	s.txn.committed(c)
@@ -265,6 +267,9 @@ func (c *DropOffsets) apply(s *State, _ uint64) error {
 		s.grow(g, by)
 	}
 	s.grow(g, g.dropEmpty())
+	for _, d := range c.Topics {
+		s.readers.update(g, d.Name)
+	}
 	return nil
 }
 
@@ -282,6 +287,7 @@ func (c *DeleteGroup) apply(s *State, _ uint64) error {
 	s.bytes -= g.bytes
 	delete(s.groups, c.Group)
 	s.names.remove(c.Group)
+	s.readers.remove(g)
 	return nil
 }
 

@@ -184,6 +184,7 @@ func TestState_isWhatTheModelIs(t *testing.T) {
 
 func compare(t *testing.T, s *State, m *model) {
 	t.Helper()
+	checkOffsetsIn(t, s)
 	var want []Group
 	for _, name := range slices.Sorted(maps.Keys(m.groups)) {
 		want = append(want, m.groups[name])

@@ -47,14 +47,15 @@ func (c *Counter) HandleCommits(g record.GroupID) (all []Commits, err error) {
 }
 
 func commitsIn(state *consumergroup.State, at metadata.Location) (commits []Commit) {
-	for _, group := range state.Groups() {
-		commit, reads := Commit{Group: group.Name, Offset: -1}, false
-		for _, o := range state.Offsets(group.Name) {
+	for _, group := range state.OffsetsIn(at.Topic.Name) {
+		commit, reads := Commit{Group: group.Group, Offset: -1}, false
+		for _, o := range group.Offsets {
 			if o.First != at.Topic.Partitions[0].Group || o.Offset < 0 {
 				continue
 			}
 			if reads = true; o.Partition == at.Number {
-				if commit.Offset = o.Offset; group.Name == consumergroup.UpstreamGroup {
+				commit.Offset = o.Offset
+				if group.Group == consumergroup.UpstreamGroup {
 					commit.Note = o.Metadata
 				}
 			}
