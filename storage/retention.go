@@ -66,6 +66,12 @@ func (r *reader) retentionPoint(beforeMs, keepBytes int64) (record.Offset, error
 			}
 			continue
 		}
+		// Most partitions of a large site end here. A search of the index would cost each of them a read from the disk.
+		hasNoPoint := br.bytes < indexMinBytes
+		isOversize := keepBytes >= 0 && after >= keepBytes
+		if hasNoPoint || (beforeMs <= 0 && !isOversize) {
+			return keep, nil
+		}
 		err := r.points(br, func(o record.Offset, p point) bool {
 			if !goes(p.MaxTsBefore, after-int64(p.BytesBefore-head)) {
 				return false
