@@ -57,19 +57,34 @@ const inspectBytes = 1 << 20
 
 // Look reads the state log, as the nodes do.
 func Look(ctx context.Context, cl *client.Client) (*State, error) {
-	return look(ctx, cl, math.MaxInt64, math.MaxInt64)
+	return look(ctx, cl, withPayloads, math.MaxInt64)
 }
 
 // List is Look without the payloads of the retained messages, which may take much memory. The log may be long, so the
 // timeout is for each request.
 func List(ctx context.Context, cl *client.Client, timeout time.Duration) (*State, error) {
-	return look(ctx, cl, 0, timeout)
+	return look(ctx, cl, withoutPayloads, timeout)
 }
 
-func look(ctx context.Context, cl *client.Client, cacheLimit int64, timeout time.Duration) (*State, error) {
-	t, err := readTable(ctx, cl, cacheLimit, timeout)
+// ListSessions returns the sessions of List. It does not decode the retained messages, which may be most of the log.
+func ListSessions(ctx context.Context, cl *client.Client, timeout time.Duration) ([]Session, error) {
+	state, err := look(ctx, cl, withoutRetained, timeout)
+	return state.Sessions, err
+}
+
+// retainedDetail says how much of the retained messages a look keeps.
+type retainedDetail int
+
+const (
+	withPayloads retainedDetail = iota
+	withoutPayloads
+	withoutRetained
+)
+
+func look(ctx context.Context, cl *client.Client, detail retainedDetail, timeout time.Duration) (*State, error) {
+	t, err := readTable(ctx, cl, detail, timeout)
 	for errors.Is(err, record.ErrOffsetOutOfRange) { // a snapshot has replaced the log meanwhile
-		t, err = readTable(ctx, cl, cacheLimit, timeout)
+		t, err = readTable(ctx, cl, detail, timeout)
 	}
 	if err != nil {
 		return &State{}, err
@@ -93,9 +108,15 @@ func look(ctx context.Context, cl *client.Client, cacheLimit int64, timeout time
 	return out, nil
 }
 
-func readTable(ctx context.Context, cl *client.Client, cacheLimit int64, timeout time.Duration) (*mqttstate.Table, error) {
+func readTable(
+	ctx context.Context, cl *client.Client, detail retainedDetail, timeout time.Duration,
+) (*mqttstate.Table, error) {
 	t := mqttstate.NewTable(func(string, string) {})
-	t.Retained.CacheLimit = cacheLimit
+	t.SkipsRetained = detail == withoutRetained
+	t.Retained.CacheLimit = 0
+	if detail == withPayloads {
+		t.Retained.CacheLimit = math.MaxInt64
+	}
 	ask, cancel := context.WithTimeout(ctx, timeout)
 	log, err := cl.Offsets(ask, StateTopic, 0, wire.AtStart)
 	cancel()

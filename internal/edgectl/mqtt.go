@@ -1,7 +1,6 @@
 package edgectl
 
 import (
-	"context"
 	"fmt"
 	"math"
 	"strings"
@@ -55,15 +54,24 @@ type mqttMessage struct {
 }
 
 // withMQTT reads what the cluster keeps for MQTT clients.
-func withMQTT(c *cli.Context, fn func(ctx context.Context, cl *client.Client, s *mqtt.State) error) error {
+func withMQTT(c *cli.Context, fn func(cl *client.Client, s *mqtt.State) error) error {
 	return withClient(c, func(cl *client.Client) error {
 		s, err := mqtt.List(c.Context, cl, c.Duration("timeout"))
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
-		defer cancel()
-		return fn(ctx, cl, s)
+		return fn(cl, s)
+	})
+}
+
+// withSessions reads the sessions that outlast their connections.
+func withSessions(c *cli.Context, fn func(cl *client.Client, all []mqttClient) error) error {
+	return withClient(c, func(cl *client.Client) error {
+		sessions, err := mqtt.ListSessions(c.Context, cl, c.Duration("timeout"))
+		if err != nil {
+			return err
+		}
+		return fn(cl, sessionsOf(sessions))
 	})
 }
 
@@ -75,9 +83,9 @@ func clientOf(s mqtt.Session) mqttClient {
 }
 
 // sessionsOf returns the sessions that outlast their connections.
-func sessionsOf(s *mqtt.State) []mqttClient {
+func sessionsOf(sessions []mqtt.Session) []mqttClient {
 	all := []mqttClient{}
-	for _, one := range s.Sessions {
+	for _, one := range sessions {
 		if one.Keep > 0 {
 			all = append(all, clientOf(one))
 		}
@@ -125,11 +133,11 @@ func sinceText(t time.Time) string {
 }
 
 func mqttSessions(c *cli.Context) error {
-	return withMQTT(c, func(_ context.Context, _ *client.Client, s *mqtt.State) error {
+	return withSessions(c, func(_ *client.Client, all []mqttClient) error {
 		if c.Bool("json") {
-			return printJSON(c.App.Writer, sessionsOf(s))
+			return printJSON(c.App.Writer, all)
 		}
-		return sessionsTable(sessionsOf(s)).print(c.App.Writer)
+		return sessionsTable(all).print(c.App.Writer)
 	})
 }
 
@@ -151,7 +159,7 @@ func retainedTable(all []mqttMessage) *table {
 }
 
 func mqttRetained(c *cli.Context) error {
-	return withMQTT(c, func(_ context.Context, _ *client.Client, s *mqtt.State) error {
+	return withMQTT(c, func(_ *client.Client, s *mqtt.State) error {
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, retainedOf(s))
 		}

@@ -49,11 +49,11 @@ func mqttClients(c *cli.Context) error {
 			return err
 		}
 		hasConnections := err == nil
-		stored, err := mqtt.List(c.Context, cl, c.Duration("timeout"))
+		stored, err := mqtt.ListSessions(c.Context, cl, c.Duration("timeout"))
 		if err != nil {
 			return err
 		}
-		all := joinClients(stored.Sessions, live.Clients)
+		all := joinClients(stored, live.Clients)
 		defer printRosterNotes(c, live.Nodes)
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, all)

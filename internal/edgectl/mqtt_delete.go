@@ -206,8 +206,8 @@ func mqttSessionsDelete(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return withMQTT(c, func(_ context.Context, cl *client.Client, state *mqtt.State) error {
-		selected, skipped, err := selection.sessions(sessionsOf(state), c.Bool("connected"))
+	return withSessions(c, func(cl *client.Client, all []mqttClient) error {
+		selected, skipped, err := selection.sessions(all, c.Bool("connected"))
 		if err != nil {
 			return err
 		}
@@ -232,7 +232,7 @@ func mqttRetainedDelete(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return withMQTT(c, func(_ context.Context, cl *client.Client, state *mqtt.State) error {
+	return withMQTT(c, func(cl *client.Client, state *mqtt.State) error {
 		selected, err := selection.retained(retainedOf(state))
 		if err != nil {
 			return err

@@ -86,12 +86,12 @@ func (p *removalPlan) finishUpgrade() {
 func connectedClients(c *cli.Context, conn *client.Client, node record.NodeID) []string {
 	ctx, cancel := countContext(c)
 	defer cancel()
-	state, err := mqtt.List(ctx, conn, countTimeout)
+	sessions, err := mqtt.ListSessions(ctx, conn, countTimeout)
 	if err != nil {
 		return nil
 	}
 	ids := []string{}
-	for _, s := range state.Sessions {
+	for _, s := range sessions {
 		if s.Connected && s.Node == node {
 			ids = append(ids, s.Client)
 		}

@@ -47,6 +47,9 @@ type Table struct {
 	deferred   []client.Message // the other records of that time
 	tornBefore record.Offset    // a snapshot that began before it has lost records; see lose
 
+	// SkipsRetained leaves Retained empty, for a reader that needs only the sessions.
+	SkipsRetained bool
+
 	WantSnapshot bool      // the next begin makes one
 	Snapshot     *Snapshot // of the table at that begin
 
@@ -76,6 +79,7 @@ func (t *Table) Reset(next record.Offset) {
 		Active: map[string]*Entry{}, Away: map[string]packed{}, awayShares: map[string]int{},
 		Shares: map[string]*Share{}, Retained: retained, Marks: map[mqttmsg.Log]record.Offset{},
 		Origins: map[string][]mqttmsg.Position{}, Next: next, empty: true, Loading: -1, Changed: t.Changed,
+		SkipsRetained: t.SkipsRetained,
 	}
 }
 
@@ -97,6 +101,7 @@ func (t *Table) Apply(r *client.Message, now time.Time) {
 	first := t.empty
 	t.empty = false
 	switch {
+	case t.SkipsRetained && bytes.HasPrefix(r.Key, []byte(KeyRetained)):
 	case string(r.Key) == keyLost:
 		t.lose(first, now)
 	case first && string(r.Key) == KeyBegin:

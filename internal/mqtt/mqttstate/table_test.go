@@ -343,3 +343,24 @@ func TestTable_firstEndDecidesThePartitionOfAWill(t *testing.T) {
 		}
 	}
 }
+
+func TestTable_skippingRetainedMessagesKeepsTheSessions(t *testing.T) {
+	b := &book{}
+	b.retain("a", "before", 1)
+	b.write(KeyClaim+"c", Claim{Owner: one, Expiry: 60})
+	b.retain("b", "after", 2)
+	onlySessions := &book{records: b.records[1:2]}
+
+	table := NewTable(func(string, string) {})
+	table.SkipsRetained = true
+	table.Reset(0)
+	for i := range b.records {
+		table.Apply(&b.records[i], time.Time{})
+	}
+	if got, want := plain(table), plain(onlySessions.read(0)); got != want {
+		t.Errorf("the table has %s, want %s", got, want)
+	}
+	if n := testing.AllocsPerRun(10, func() { table.Apply(&b.records[0], time.Time{}) }); n > 0 {
+		t.Errorf("a retained message is decoded: it takes %v allocations", n)
+	}
+}
