@@ -3,6 +3,7 @@ package consumergroup
 import (
 	"fmt"
 
+	"edged/internal/base/limits"
 	"edged/internal/fair"
 	"edged/record"
 )
@@ -74,6 +75,16 @@ func (s *shares) admit(by fair.Holder, group string, growth int) error {
 		return nil
 	}
 	return s.storedBytes.Full("the offsets and assignments of a coordinator", MaxStateBytes, fair.Bytes, advice)
+}
+
+// LimitUses returns how much of MaxGroups and of MaxStateBytes is used. It counts against the part that one client may
+// fill, because refusals begin there.
+func (s *State) LimitUses() (groups, bytes limits.Use) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	groups = limits.Use{Name: limits.Groups, Used: int64(len(s.groups)), Room: fair.Alone(MaxGroups)}
+	bytes = limits.Use{Name: limits.GroupBytes, Used: int64(s.bytes), Room: fair.Alone(MaxStateBytes)}
+	return groups, bytes
 }
 
 // allows is Ledger.Allows where the inherited groups may be the client's own. If they would exceed its share, it gets

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"edged/internal/base/limits"
 	"edged/record"
 	"edged/rights"
 )
@@ -184,8 +185,18 @@ func (p *Picture) withPolicy(to rights.Policy) (*Picture, any, error) {
 	return &next, nil, nil
 }
 
-// check returns an ErrLimit for a policy that is too large.
-func (most policyLimits) check(to *rights.Policy) error {
+// PolicyUses returns the use of the limits on users and rules. It counts against the limits of record.ManyUsers,
+// because a cluster enables that feature by itself when it needs the room.
+func (p *Picture) PolicyUses() []limits.Use {
+	return []limits.Use{
+		{Name: limits.Users, Used: int64(len(p.policy.Users)), Room: manyUsers},
+		{Name: limits.Rules, Used: int64(len(p.policy.Rules)), Room: manyRules},
+		{Name: limits.UserBytes, Used: int64(policyBytes(p.policy)), Room: manyPolicyBytes},
+	}
+}
+
+// policyBytes returns an upper bound of the bytes that a policy takes in a snapshot.
+func policyBytes(to *rights.Policy) int {
 	const each = 16 // what a user, a key or a rule takes beside its texts, at most
 	size := 0
 	for _, u := range to.Users {
@@ -200,6 +211,12 @@ func (most policyLimits) check(to *rights.Policy) error {
 	for _, q := range to.Quotas {
 		size += 2*each + len(q.User) + len(q.Client)
 	}
+	return size
+}
+
+// check returns an ErrLimit for a policy that is too large.
+func (most policyLimits) check(to *rights.Policy) error {
+	size := policyBytes(to)
 	areFew := len(to.Users) <= most.users && len(to.Rules) <= most.rules && len(to.Quotas) <= MaxQuotas
 	if areFew && size <= most.bytes {
 		return nil

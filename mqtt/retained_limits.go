@@ -56,7 +56,7 @@ func (r *reservations) load() mqttstate.Room {
 func (h *hub) roomFor(v, old *mqttstate.Retained, reserved mqttstate.Room) (mqttstate.Room, error) {
 	cfg, store := &h.srv.cfg, &h.table.Retained
 	if store.Large || cfg.Enabled(record.LargeLimits) {
-		usual := mqttstate.RetainedLimits{Count: cfg.Retained.Count, Bytes: cfg.Retained.Bytes, Index: cfg.Retained.Index}
+		usual := cfg.Retained.ofStore()
 		more, err := store.RoomFor(v, old, reserved, usual)
 		if err == nil {
 			return more, nil

@@ -74,10 +74,10 @@ func (n *Node) describeSelf() wire.NodeDescription {
 	d := wire.NodeDescription{
 		Instance: id.Instance.String(), State: n.stateName(), Zone: n.cfg.Zone, BootCounter: id.BootCounter,
 		UptimeMs: time.Since(n.started).Milliseconds(), DataBytes: n.store.Metrics().DiskBytes, DiskFree: -1,
-		MQTT: n.mqtt.access(), Ports: n.describePorts(), Warnings: n.warnings(), Findings: n.findings(),
-		KafkaAutoCreate: strconv.Itoa(n.cfg.KafkaAutoCreate),
+		MQTT: n.mqtt.access(), Ports: n.describePorts(), Warnings: n.warnings(),
+		Findings: finding.ForOlderReaders(n.findings()), KafkaAutoCreate: strconv.Itoa(n.cfg.KafkaAutoCreate),
 	}
-	d.Problems = finding.Lines(d.Findings)
+	d.Problems = finding.Lines(finding.WithoutAdvice(d.Findings))
 	info := n.info()
 	d.Node = wire.Node{ID: info.ID, Name: info.Name, Native: info.NativeAddr, Kafka: info.KafkaAddr,
 		HTTP: info.HTTPAddr, Version: info.Version, Alive: true, Witness: info.Witness}

@@ -43,6 +43,7 @@
 //	MQTT's requests     mqtt_admin.go, mqtt_roster.go (clients), mqtt_queue_copies.go, mqtt_elsewhere.go (moved keys)
 //	history             keys.go (last values), keyindex.go, summaries.go, truetime.go
 //	limits              memory.go, large.go (the size of a message), http_conns.go, refusals.go (who was turned away),
+//	                    limits.go (how full the site is),
 //	                    wrong_port.go (MQTT clients at the port of another protocol)
 //	nodes that return   resync.go (old disk), inquiry.go (locked out), split_tls.go (advice), mqtt_absence.go
 //	the machine         address_machine.go, advertise_*.go (changes of its network), private.go (modes of files)

@@ -7,6 +7,7 @@ import (
 
 	"edged/internal/access/certs"
 	"edged/internal/base/finding"
+	"edged/internal/base/limits"
 	"edged/internal/cluster/verdict"
 	"edged/node/board"
 	"edged/node/config"
@@ -73,6 +74,7 @@ func (n *Node) findings() []finding.Finding {
 	l.add(n.janitor.flapping.Findings(time.Now())...)
 	l.add(n.janitor.link.Findings(time.Now(), n.view.NodeText(l.node))...)
 	l.add(n.ports.devices.Findings()...)
+	l.add(limits.Findings(n.limitUses())...)
 	return l.all
 }
 

@@ -19,6 +19,7 @@ func (n *Node) openMetrics() {
 		BackupInTrouble: func() bool { return len(n.backups.Findings()) > 0 },
 		SharedInTrouble: func() bool { return len(n.reach.guide().Findings()) > 0 },
 		DeadDevices:     func() int { return len(p.devices.Dead()) },
+		LimitUses:       n.limitUses,
 	})
 }
 

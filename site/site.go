@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"edged/client"
+	"edged/internal/base/finding"
 	"edged/internal/base/subject"
 	"edged/internal/cluster/judge"
 	"edged/internal/data/positions"
@@ -37,7 +38,7 @@ const (
 
 // Site is the health report of a cluster at one moment.
 type Site struct {
-	Well     bool      `json:"well"`
+	Well     bool      `json:"well"`     // also true while the only findings are near_limit
 	Sentence string    `json:"sentence"` // whether all is well, and if not what to do
 	More     []string  `json:"more"`     // what else is wrong
 	Cluster  string    `json:"cluster"`
@@ -231,7 +232,14 @@ func (s *Site) summarize(facts judge.Facts) {
 	}
 	slices.SortFunc(s.Nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
 
-	s.Well = len(s.Findings) == 0
+	s.Well = len(finding.WithoutAdvice(s.Findings)) == 0
+	if s.Well && len(s.Findings) > 0 {
+		// The advice stands in More, where it stays if dead devices take the headline.
+		near := units.Count(len(s.Findings), "limit")
+		s.Sentence = strings.TrimSpace(fmt.Sprintf("The site is near %s on what it stores. %s", near, s.Pair.Text))
+		s.More = finding.Lines(s.Findings)
+		return
+	}
 	if s.Well {
 		nodes := units.Count(len(s.Nodes), "node")
 		topics := units.Count(len(withoutInternal(s.Topics)), "topic")

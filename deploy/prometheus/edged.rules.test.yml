@@ -172,6 +172,26 @@ tests:
         exp_samples:
           - {labels: '{alertname="EdgedPartitionWithoutLeader",instance="pi1",severity="critical"}', value: 1}
           - {labels: '{alertname="EdgedPartitionWithoutLeader",instance="pi2",severity="critical"}', value: 1}
+  - name: a limit at 80 % raises one alert for the site, and not that of a finding
+    interval: 1m
+    input_series:
+      - {series: 'edged_limit_used_ratio{instance="pi1",limit="groups"}', values: 0.8x20 0.5x5}
+      - {series: 'edged_limit_used_ratio{instance="pi2",limit="groups"}', values: 0.8x20 0.5x5}
+      - {series: 'edged_limit_used_ratio{instance="pi3",limit="groups"}', values: 0x25}
+      - {series: 'edged_limit_used_ratio{instance="pi1",limit="topics"}', values: 0.799x25}
+      - {series: 'edged_findings{instance="pi1",code="near_limit",severity="warning"}', values: 1x20 stale}
+    promql_expr_test:
+      - expr: 'count without (alertstate) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="EdgedLimitNear",limit="groups",severity="warning"}', value: 1}
+      - expr: 'count by (alertname) (ALERTS)'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="EdgedLimitNear"}', value: 1}
+      - expr: 'ALERTS'
+        eval_time: 22m
+        exp_samples: []
   - name: a finding fires after ten minutes, unless another alert says the same
     interval: 1m
     input_series:

@@ -20,7 +20,7 @@ groups:
       # damage cover only some findings of those two codes. The code devices_behind passes by itself.
       - alert: EdgedFinding
         expr: sum without (severity) (
-            edged_findings{code!~"backup_failed|backup_holds_more|backup_stopped|cannot_serve|client_limit|devices_behind|disk_full|disk_stalled|loss|outdated|shared|stalled|storage_failed"}
+            edged_findings{code!~"backup_failed|backup_holds_more|backup_stopped|cannot_serve|client_limit|devices_behind|disk_full|disk_stalled|loss|near_limit|outdated|shared|stalled|storage_failed"}
             unless (edged_findings{code="certificate"} and on (job, instance) ALERTS{alertname="EdgedCertificateEnds"})
             unless (edged_findings{code="damage"} and on (job, instance) ALERTS{alertname=~"EdgedReplicaDamaged|EdgedRecordsRepaired|EdgedRecordsLost"})
           ) > 0
@@ -309,6 +309,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "MQTT sessions or retained messages near their limit on {{ $labels.instance }}; raise memory-limit, or delete some"
+      # The limits are those of the whole site, so the fullest node speaks for all.
+      - alert: EdgedLimitNear
+        expr: max without (instance) (edged_limit_used_ratio) >= 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "the site uses {{ $value | humanizePercentage }} of its limit {{ $labels.limit }}; edgectl doctor says what makes room"
       - alert: EdgedMQTTMessagesUnlogged
         expr: increase(edged_mqtt_unlogged_total[10m]) > 0
         labels: {severity: warning}

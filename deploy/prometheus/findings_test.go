@@ -39,6 +39,7 @@ var ownCodes = map[string]cover{
 	"link_flaps":        {alert: anyFinding},
 	"lockout":           {alert: anyFinding},
 	"loss":              {alert: "EdgedReaderLostRecords"},
+	"near_limit":        {alert: "EdgedLimitNear"},
 	"no_effect":         {alert: anyFinding},
 	"outdated":          {alert: "EdgedOutdated"},
 	"peer_refused":      {alert: anyFinding},

@@ -93,6 +93,7 @@ var checkNames = map[finding.Code]string{
 	finding.InternalUnwell:   "partitions",
 	finding.Leaderless:       "partitions",
 	finding.LinkFlaps:        "network",
+	finding.NearLimit:        "limits",
 	finding.Network:          "network",
 	finding.NoMetadataLeader: "quorum",
 	finding.OpenPorts:        "ports",

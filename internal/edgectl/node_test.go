@@ -24,6 +24,7 @@ import (
 type realNode struct {
 	trustsClock bool
 	autoCreate  int
+	maxRetained int
 	options     node.Options
 
 	dir      string
@@ -42,6 +43,7 @@ func (r *realNode) start() (addr string, err error) {
 	cfg.MQTTAddr, cfg.MQTTMap = cmp.Or(r.mqtt, config.Off), r.mqttMap
 	cfg.Upstream = r.upstream
 	cfg.KafkaAutoCreate = r.autoCreate
+	cfg.MQTTMaxRetained = cmp.Or(r.maxRetained, cfg.MQTTMaxRetained)
 	cfg.Bridges = r.bridges
 	if r.trustsClock {
 		cfg.ClockTrust = "always"

@@ -222,6 +222,8 @@ func problemRows(t *table, found []finding.Finding, names nodeNames, answering r
 		switch {
 		case f.Code == finding.NodeAway, f.Code == finding.NodeCutOff:
 			t.row("advice", f.Line())
+		case f.Code == finding.NearLimit:
+			t.row("limit", f.Line())
 		case slices.Contains(noProblemRow, f.Code):
 		case f.Node == record.NoNode, f.Node == answering, f.Code == finding.NodeReplaced:
 			t.row("problem", f.Line())

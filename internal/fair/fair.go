@@ -19,6 +19,9 @@ const (
 	groupFactor = 31
 )
 
+// Alone returns the part of a limit that one client may fill. While all together hold less, nobody is refused.
+func Alone(limit int64) int64 { return limit * clientFactor / (clientFactor + 1) }
+
 // Holder is who something is counted for. Either field is empty if it is not known; an empty one has no share of its own.
 type Holder struct {
 	User string

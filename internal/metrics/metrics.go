@@ -12,6 +12,7 @@ import (
 	"edged/internal/admin"
 	"edged/internal/audit"
 	"edged/internal/base/finding"
+	"edged/internal/base/limits"
 	"edged/internal/data/retention"
 	"edged/internal/progress"
 	"edged/metadata"
@@ -75,6 +76,7 @@ type Sources struct {
 	BackupInTrouble func() bool
 	SharedInTrouble func() bool
 	DeadDevices     func() int
+	LimitUses       func() []limits.Use
 }
 
 // Metrics holds the metrics of a node. Registry lacks those that name topics, which depend on the client. Metrics is

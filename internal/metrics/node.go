@@ -11,6 +11,7 @@ import (
 // registerHealth registers the metrics of the node as a whole.
 func (m *Metrics) registerHealth() {
 	m.Registry.MustRegister(&findingsCollector{read: m.src.Node.Findings}, statusCollector{m.src.Node.Status})
+	m.Registry.MustRegister(limitsCollector{m.src.LimitUses})
 	m.flag("edged_ready", "1 if clients should come here.", m.src.Node.Ready)
 	m.flag("edged_outdated", "1 if this node has to be updated: it cannot read what newer nodes have written.",
 		m.src.Node.Outdated)

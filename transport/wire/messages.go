@@ -448,7 +448,8 @@ type NodeDescription struct {
 	MQTT        string          `json:"mqtt,omitempty"`     // whom the port for MQTT lets in: "open", "users", or "off"; empty: an older node
 	Ports       []Port          `json:"ports,omitempty"`    // those that reach records; empty: an older node
 	Warnings    []string        `json:"warnings,omitempty"` // one line each: what to change, although the node works
-	// Findings has the same troubles as Problems, with codes. An older node sends only Problems.
+	// Findings has the same troubles as Problems, with codes. An older node sends only Problems. Findings also has
+	// the advice near_limit, with the severity "ok".
 	Findings []Finding `json:"findings,omitempty"`
 	// KafkaAutoCreate is the value of the node's setting kafka-auto-create, such as "0". An older node leaves it empty.
 	KafkaAutoCreate string `json:"kafka_auto_create,omitempty"`

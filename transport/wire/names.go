@@ -57,7 +57,7 @@ func (m NodeDescription) ShownTo(r admin.Reader) NodeDescription {
 			}
 		}
 	}
-	m.Problems = finding.Lines(m.Findings)
+	m.Problems = finding.Lines(finding.WithoutAdvice(m.Findings))
 	return m
 }
 

@@ -34,6 +34,7 @@ const (
 	LinkFlaps       Code = "link_flaps"        // A node has heard no peer for 3 s, 5 times in an hour.
 	Lockout         Code = "lockout"           // The removal of a stolen node is not finished.
 	Loss            Code = "loss"              // Records were deleted before their reader had them.
+	NearLimit       Code = "near_limit"        // The site uses 80 % or more of a limit on what it stores.
 	NoEffect        Code = "no_effect"         // A security setting cannot have its effect.
 	Outdated        Code = "outdated"          // The cluster needs a newer release than the node runs.
 	PeerRefused     Code = "peer_refused"      // A connection with another node is refused for a lasting reason.

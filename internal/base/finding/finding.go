@@ -67,6 +67,27 @@ func Lines(all []Finding) []string {
 	return lines
 }
 
+// IsAdvice reports whether a healthy site may have the finding for ever. Advice changes no exit code, and is not among
+// the problems of a node.
+func (f Finding) IsAdvice() bool { return f.Code == NearLimit }
+
+// WithoutAdvice returns the findings that are no advice. It leaves its argument unchanged.
+func WithoutAdvice(all []Finding) []Finding {
+	return slices.DeleteFunc(slices.Clone(all), Finding.IsAdvice)
+}
+
+// ForOlderReaders returns the findings as a node sends them: advice has the severity OK. With any other severity,
+// edgectl top --once of 0.10 would fail. Package judge makes a warning of the advice again.
+func ForOlderReaders(all []Finding) []Finding {
+	sent := slices.Clone(all)
+	for i, f := range sent {
+		if f.IsAdvice() {
+			sent[i].Severity = OK
+		}
+	}
+	return sent
+}
+
 // DamagedMetadata begins the text of the Damage finding about a node's replica of the metadata. Package judge tells
 // that finding from other damage by these words, also if an older node sends it, so they stay.
 const DamagedMetadata = "the copy of the metadata here is damaged"

@@ -53,6 +53,8 @@ var remedies = map[Code]string{
 	"lockout": "Start the nodes that are away, so that the [removal](security.md#a-stolen-node) can " +
 		"end.",
 	"loss": "Read [`edgectl losses`](metrics.md#losses), and raise the retention.",
+	"near_limit": "Make room, or raise the limit: see [the limits of a site](limits.md). The finding changes no " +
+		"exit code.",
 	"network": "Check [the ports](operate.md#ports) and the firewall. On Wi-Fi, switch power saving " +
 		"off.",
 	"no_effect": "[Correct the setting](security.md#see-the-lock), and run `sudo edged reload`.",

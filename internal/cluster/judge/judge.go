@@ -63,7 +63,7 @@ func Cluster(facts Facts) []finding.Finding {
 	nodesAreWell := len(absent) == 0 && len(Troubles(reported)) == 0 && !slices.ContainsFunc(network, isCut)
 	return slices.Concat(
 		c.pair(), absent, c.sharedAddress(), reported, behind, c.tooFewNodes(), c.metadataLeader(),
-		c.replication(nodesAreWell), network, lowDisks, c.openPorts(), c.backup(), c.zones(),
+		c.replication(nodesAreWell), network, lowDisks, c.openPorts(), c.backup(), c.zones(), c.nearLimits(),
 	)
 }
 

@@ -151,7 +151,9 @@ func (c *cluster) silentNode(id record.NodeID) []finding.Finding {
 // reportOf returns the findings of one node, with names in place of node ids.
 func (c *cluster) reportOf(id record.NodeID) []finding.Finding {
 	d := c.Answers[id].Description
-	isAboutCluster := func(f finding.Finding) bool { return isAboutBackup(f) || isAboutSharedAddress(f) }
+	isAboutCluster := func(f finding.Finding) bool {
+		return isAboutBackup(f) || isAboutSharedAddress(f) || f.IsAdvice()
+	}
 	own := slices.DeleteFunc(slices.Clone(ownFindings(d)), isAboutCluster)
 	all := slices.Concat(unreportedDiskTrouble(d.Device, own), own)
 	for i := range all {

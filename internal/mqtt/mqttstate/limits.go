@@ -98,13 +98,16 @@ func (t *Table) RoomForAnother(h fair.Holder, pending int, limits SessionLimits)
 func (t *Table) RoomForSession(h fair.Holder, bytes int64, limits SessionLimits, persistent bool) error {
 	limit, advice := t.SessionLimit(limits)
 	if persistent {
-		limit = limit / 8 * 7
+		limit = persistentPart(limit)
 	}
 	if t.SessionShares.Allows(h, bytes, limit) {
 		return nil
 	}
 	return QuotaError(t.SessionShares.Full("MQTT sessions", limit, fair.Bytes, advice+", or remove some with edgectl mqtt sessions delete"))
 }
+
+// persistentPart returns how much of the memory for sessions the persistent sessions may take.
+func persistentPart(limit int64) int64 { return limit / 8 * 7 }
 
 // UpgradeAdvice lifts the limits of older releases.
 const UpgradeAdvice = "upgrade all nodes and run `edgectl upgrade finish`"

@@ -1,0 +1,98 @@
+package limits
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"edged/internal/base/finding"
+	"edged/record"
+)
+
+// The text of a finding begins with its percentage, percentOf, the limit's What and inUse. Fullest reads that from the
+// findings of other nodes, so these words stay. A node of 0.10 passes findings on, but would drop a new field.
+const (
+	percentOf = " % of the room for "
+	inUse     = " is in use"
+)
+
+// Findings returns a warning for each limit whose use has reached WarnPercent. A warning names no topic, group, client
+// or user.
+func Findings(uses []Use) (found []finding.Finding) {
+	for _, limit := range Table {
+		for _, u := range uses {
+			if u.Name == limit.Name && u.percent() >= WarnPercent {
+				found = append(found, limit.warning(u))
+			}
+		}
+	}
+	return found
+}
+
+func (l Limit) warning(u Use) finding.Finding {
+	refusal := l.Refusal
+	if u.Bound == AutoCreation {
+		refusal = "no topic is auto-created"
+	}
+	what := fmt.Sprintf("%d%s%s%s (%s), and at 100 %% %s", u.percent(), percentOf, l.What, inUse, l.amounts(u), refusal)
+
+	do := "make room with: " + l.Command
+	switch {
+	case u.Bound == OlderRelease:
+		do = "upgrade all nodes, and run: edgectl upgrade finish"
+	case l.Setting != "":
+		do = "raise " + l.Setting + " on each node and restart it, or " + do
+	}
+	return finding.Finding{Code: finding.NearLimit, Node: record.NoNode, Severity: finding.Warning, What: what, Do: do}
+}
+
+// amounts returns the use and the room in one unit.
+func (l Limit) amounts(u Use) string {
+	const kib, mib = 1 << 10, 1 << 20
+	switch {
+	case !l.InBytes:
+		return fmt.Sprintf("%d of %d", u.Used, u.Room)
+	case u.Room < mib:
+		return fmt.Sprintf("%.1f of %.1f KiB", float64(u.Used)/kib, float64(u.Room)/kib)
+	}
+	return fmt.Sprintf("%.1f of %.1f MiB", float64(u.Used)/mib, float64(u.Room)/mib)
+}
+
+// withheldText stands for a finding whose text does not name its limit. A node of 0.10 does not know the code, so for a
+// user with narrow rights it replaces the text by "the node has a problem".
+const withheldText = "the site is near a limit on what it stores"
+
+// Fullest keeps one of the findings that several nodes have about the same limit: that with the largest share. Nodes
+// differ in their settings, their memory and their coordinators. The result has the fullest limit first.
+func Fullest(found []finding.Finding) (fullest []finding.Finding) {
+	byShare := func(a, b finding.Finding) int {
+		_, first := parse(a)
+		_, second := parse(b)
+		return cmp.Compare(second, first)
+	}
+	seen := map[string]bool{}
+	for _, f := range slices.SortedStableFunc(slices.Values(found), byShare) {
+		limit, _ := parse(f)
+		if limit == "" {
+			f.What = withheldText
+		}
+		if !seen[limit] {
+			fullest = append(fullest, f)
+		}
+		seen[limit] = true
+	}
+	return fullest
+}
+
+// parse returns the words for the limit of a finding, and its percentage. Any other text gives "" and 0.
+func parse(f finding.Finding) (limit string, percent int) {
+	number, rest, _ := strings.Cut(f.What, percentOf)
+	percent, err := strconv.Atoi(number)
+	if err != nil {
+		return "", 0
+	}
+	limit, _, _ = strings.Cut(rest, inUse)
+	return limit, percent
+}

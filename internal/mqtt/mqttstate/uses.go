@@ -1,0 +1,35 @@
+package mqttstate
+
+import (
+	"edged/internal/base/limits"
+	"edged/internal/fair"
+)
+
+// The functions of this file say where the checks of limits.go begin to refuse. They read only counters.
+
+// SessionUses returns the use of the limits of RoomForClaim.
+func (t *Table) SessionUses(most SessionLimits) []limits.Use {
+	bytes, _ := t.SessionLimit(most)
+	memory := limits.Use{
+		Name: limits.SessionMemory, Used: t.SessionShares.Total(), Room: fair.Alone(persistentPart(bytes)),
+	}
+	if !most.Large {
+		memory.Bound = limits.OlderRelease
+	}
+	return []limits.Use{{Name: limits.Sessions, Used: t.persistent, Room: int64(most.Count)}, memory}
+}
+
+// Uses returns the use of the limits of RoomFor. Messages that wait for the state log count, as they do in RoomFor.
+func (s *RetainedStore) Uses(reserved Room, most RetainedLimits) []limits.Use {
+	return []limits.Use{
+		{Name: limits.RetainedMessages, Used: s.counts.Total() + reserved.Count, Room: most.Count},
+		{Name: limits.RetainedBytes, Used: s.weights.Total() + reserved.Bytes, Room: most.Bytes},
+		{Name: limits.RetainedMemory, Used: s.Index.Bytes, Room: most.Index},
+	}
+}
+
+// LegacyUse returns the use of the limit of LegacyRoomFor.
+func (s *RetainedStore) LegacyUse(reserved Room, limit int64) limits.Use {
+	used := s.sizes.Total() + reserved.Bytes
+	return limits.Use{Name: limits.RetainedMemory, Used: used, Room: limit, Bound: limits.OlderRelease}
+}

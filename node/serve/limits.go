@@ -1,0 +1,50 @@
+package serve
+
+import (
+	"maps"
+	"slices"
+
+	"edged/consumergroup"
+	"edged/internal/base/limits"
+	"edged/metadata"
+)
+
+// LimitUses returns the use of the limits on groups, topics, partitions and replicas. It asks no other node.
+func (srv *Server) LimitUses() []limits.Use {
+	ofTopics := usageOf(srv.View.Picture()).limitUses(srv.Settings.KafkaAutoCreate)
+	return append(srv.groups.limitUses(), ofTopics...)
+}
+
+// limitUses returns the use of the fullest coordinator that has a replica here. Followers count too, so that a change
+// of the leader does not interrupt a warning.
+func (s *groupLogs) limitUses() []limits.Use {
+	s.mu.Lock()
+	states := slices.Collect(maps.Values(s.mu.states))
+	s.mu.Unlock()
+	fullestGroups, fullestBytes := consumergroup.New().LimitUses()
+	for _, state := range states {
+		groups, bytes := state.LimitUses()
+		fullestGroups.Used = max(fullestGroups.Used, groups.Used)
+		fullestBytes.Used = max(fullestBytes.Used, bytes.Used)
+	}
+	return []limits.Use{fullestGroups, fullestBytes}
+}
+
+// limitUses counts from where leavesRoom begins to refuse a topic with autoPartitions partitions. If that is 0, the
+// node auto-creates nothing, and the limits themselves count.
+func (u usage) limitUses(autoPartitions int) []limits.Use {
+	// needed is what leavesRoom wants to be free beside the reserve.
+	use := func(name limits.Name, used, limit, needed int) limits.Use {
+		firstRefusal := limit - reservedPartitions - needed + 1
+		everAutoCreates := autoPartitions > 0 && firstRefusal > 0
+		if !everAutoCreates {
+			return limits.Use{Name: name, Used: int64(used), Room: int64(limit)}
+		}
+		return limits.Use{Name: name, Used: int64(used), Room: int64(firstRefusal), Bound: limits.AutoCreation}
+	}
+	return []limits.Use{
+		use(limits.Topics, u.topics, metadata.MaxTopics, u.nodes),
+		use(limits.Partitions, u.partitions, metadata.MaxPartitions, u.nodes*autoPartitions),
+		use(limits.Replicas, u.replicas, metadata.MaxReplicasPerNode, metadata.AutoReplicas(u.nodes)*autoPartitions),
+	}
+}
