@@ -56,6 +56,7 @@ func (n *Node) callTable() rpc.Table {
 // ownCalls answers the calls that this package declares.
 func (n *Node) ownCalls() []rpc.Handler {
 	return []rpc.Handler{
+		callGroupUse.Handle(n.handleGroupUse),
 		callInfo.Report(func(rpc.Raw) infoAnswer {
 			return infoAnswer{Expect: n.cfg.BootstrapExpect, Now: n.opts.Wall().UnixMilli()}
 		}),

@@ -502,6 +502,7 @@ func (n *Node) parts() []part {
 		n.split.Run,
 		n.marker.Run,
 		n.progress.Losses().Run,
+		n.watchLosingGroups,
 		n.reach.guide().Run,
 		n.reach.tickler().Run,
 		n.reach.runVerdict,

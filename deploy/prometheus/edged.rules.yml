@@ -101,7 +101,7 @@ groups:
         expr: edged_reader_losses > 0 unless edged_reader_losses == edged_deleted_topic_losses
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} dropped records before a reader got them; edgectl status says who lost how many"
+          summary: "{{ $labels.instance }} dropped records before a reader got them; edgectl status says who lost how many, and names edgectl group delete for a group that may be abandoned"
       - alert: EdgedDeviceDead
         expr: edged_devices_dead > 0
         labels: {severity: warning}
@@ -227,7 +227,7 @@ groups:
         for: 3h
         labels: {severity: warning}
         annotations:
-          summary: "group {{ $labels.group }} has fallen behind in {{ $labels.topic }} for 3 hours"
+          summary: "group {{ $labels.group }} has fallen behind in {{ $labels.topic }} for 3 hours; if it has no members and is abandoned, edgectl group delete removes it"
       - alert: EdgedLagUnknown
         expr: edged_consumer_group_unknown_lags > 0
         for: 10m

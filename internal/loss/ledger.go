@@ -58,15 +58,21 @@ type Ledger struct {
 	changed chan struct{} // capacity 1: wakes Run
 	saving  sync.Mutex    // held during a write, so that Report does not wait for the disk
 
+	// groupLost has capacity 1. It wakes WatchGroups when the status has a new loss of a group.
+	groupLost chan struct{}
+
 	mu      sync.Mutex
 	entries []*Entry // the newest loss is last
 	totals  map[Kind]int64
 	dirty   bool
+	// emptyGroups has the last answers that WatchGroups got.
+	emptyGroups map[string]emptyGroup
 }
 
 // Open returns a ledger with the saved entries. It begins empty if they cannot be read: the events still have them.
 func Open(cfg Config) *Ledger {
 	l := &Ledger{cfg: cfg, changed: make(chan struct{}, 1), totals: map[Kind]int64{}}
+	l.groupLost = make(chan struct{}, 1)
 	var saved []Entry
 	if json.Unmarshal(cfg.Saved, &saved) == nil {
 		for _, e := range saved[max(0, len(saved)-maxEntries):] {
@@ -99,6 +105,12 @@ func (l *Ledger) Report(lost Loss) {
 	l.entries, l.dirty = append(l.entries, e), l.dirty || !e.Ended
 	l.announce(e, false)
 	l.wake()
+	if lost.Kind == Group && !e.Ended {
+		select {
+		case l.groupLost <- struct{}{}:
+		default:
+		}
+	}
 }
 
 func (l *Ledger) wake() {
@@ -219,7 +231,7 @@ func (l *Ledger) shown(end bool) (shown []Entry) {
 func (l *Ledger) Findings() (found []finding.Finding) {
 	shown := l.Shown()
 	for _, e := range shown[:min(len(shown), maxLines)] {
-		found = append(found, finding.Failed(finding.Loss, e.String(), "to dismiss this, run: edgectl losses --clear"))
+		found = append(found, finding.Failed(finding.Loss, e.String(), l.advice(e)))
 	}
 	if more := len(shown) - maxLines; more > 0 {
 		what := units.Count(more, "more reader") + " lost records"

@@ -62,6 +62,7 @@ const (
 	Heard           Number = 122
 	Roster          Number = 127
 	Outrank         Number = 128
+	GroupUse        Number = 133
 )
 
 // forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.

@@ -52,7 +52,8 @@ var remedies = map[Code]string{
 	"lock_unknown": "Start or upgrade that node.",
 	"lockout": "Start the nodes that are away, so that the [removal](security.md#a-stolen-node) can " +
 		"end.",
-	"loss": "Read [`edgectl losses`](metrics.md#losses), and raise the retention.",
+	"loss": "Read [`edgectl losses`](metrics.md#losses), and raise the retention. " +
+		"For an abandoned group, run `edgectl group delete`.",
 	"near_limit": "Make room, or raise the limit: see [the limits of a site](limits.md). The finding changes no " +
 		"exit code.",
 	"network": "Check [the ports](operate.md#ports) and the firewall. On Wi-Fi, switch power saving " +
