@@ -41,6 +41,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		route.Elsewhere.HandleFrom(b.n.findElsewhere),
 		route.Logs.HandleFrom(b.n.listMQTTLogs),
 		lag.CommitAgeHandler(b.n.serve.CommitAge),
+		lag.RankHandler(b.n.serve.GroupActivities),
 		roster.List.HandleFrom(b.n.answerClients),
 		userbatch.Add.HandleFrom(b.n.users.AddBatch),
 		nearest.List.Handle(b.n.reach.guide().List),

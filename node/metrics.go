@@ -39,6 +39,9 @@ func (d metricsDeps) ArrivedUpstream(t *metadata.Topic, number int) record.Offse
 	return d.n.uplink.Arrived(t, number)
 }
 
-func (d metricsDeps) Bridges() []metrics.Bridge           { return d.n.bridges.Figures(d.n.ctx) }
-func (d metricsDeps) TopicBytes() map[string]int64        { return d.n.sizes.TopicBytes() }
-func (d metricsDeps) Lags(limit int) ([]metrics.Lag, int) { return d.n.sizes.Lags(d.n.ctx, limit) }
+func (d metricsDeps) Bridges() []metrics.Bridge    { return d.n.bridges.Figures(d.n.ctx) }
+func (d metricsDeps) TopicBytes() map[string]int64 { return d.n.sizes.TopicBytes() }
+
+func (d metricsDeps) Lags(keep func(group, topic string) bool) []metrics.Lag {
+	return d.n.sizes.Lags(d.n.ctx, keep)
+}

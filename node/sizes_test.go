@@ -146,8 +146,9 @@ func TestSizes_followTheLogStartTheBoundAndTheRights(t *testing.T) {
 		awaitSize(t, admin, "the first record", func(s wire.TopicSize) bool { return s.Oldest == old.UnixMilli() })
 		n.must(admin.CommitGroup(within(t), "g", map[record.TopicPartition]record.Offset{{Topic: "t"}: 0, {Topic: "weather"}: 0}))
 		awaitLags(t, []*testNode{n.testNode}, 2, 1)
-		if lags, omitted := (metricsDeps{n.Node}).Lags(1); len(lags) != 1 || lags[0].Topic != "t" || omitted != 1 {
-			t.Errorf("with a bound of 1: %+v, and %d omitted", lags, omitted)
+		onlyT := func(_, topic string) bool { return topic == "t" }
+		if lags := (metricsDeps{n.Node}).Lags(onlyT); len(lags) != 1 || lags[0].Topic != "t" {
+			t.Errorf("with a bound that keeps only t: %+v", lags)
 		}
 		n.must(errorOf(n.serve.Kafka().DeleteRecords(within(t), "t", 0, 1)))
 		awaitSize(t, admin, "the second record", func(s wire.TopicSize) bool { return s.Oldest == old.UnixMilli()+1 })

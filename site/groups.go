@@ -1,12 +1,33 @@
 package site
 
 import (
+	"context"
 	"slices"
 
+	"edged/client"
 	"edged/internal/admin"
 	"edged/internal/data/lag"
 	"edged/internal/data/positions"
 )
+
+func (s *Site) setGroups(list positions.List) {
+	s.lags = list.Groups
+	s.Groups = sumUp(list.Groups)
+	s.GroupsOmitted = list.Omitted
+}
+
+// LookAs is ShownTo, but fills the list of groups with the groups that the reader may see. It asks the cluster only if
+// the report's list is cut, and the reader may not see all groups.
+func (s Site) LookAs(ctx context.Context, a client.Admin, r admin.Reader) *Site {
+	shown := s.ShownTo(r)
+	if s.GroupsOmitted == 0 || r.SeesAllGroups() {
+		return shown
+	}
+	list := positions.Groups(ctx, a, s.facts.Metadata, positions.Query{Limit: maxGroups, For: &r})
+	list.Groups = lagsShownTo(r, list.Groups)
+	shown.setGroups(list)
+	return shown
+}
 
 // sumUp returns a row for each group.
 func sumUp(groups []positions.Group) []Group {

@@ -17,6 +17,9 @@ func (s Site) ShownTo(r admin.Reader) *Site {
 	s.Topics = slices.DeleteFunc(slices.Clone(s.Topics), func(t Topic) bool { return !r.SeesTopic(t.Name) })
 	s.lags = lagsShownTo(r, s.lags)
 	s.Groups = sumUp(s.lags)
+	if !r.SeesAllGroups() { // The count includes hidden groups.
+		s.GroupsOmitted = 0
+	}
 	s.Events = slices.Clone(s.Events)
 	for i, about := range s.about {
 		s.Events[i].Text = r.Text(s.Events[i].Text, about)

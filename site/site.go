@@ -51,6 +51,9 @@ type Site struct {
 	Outlasts wire.Outlasts `json:"outlasts,omitzero"`
 	// Findings has the troubles of Sentence and More in a form for programs.
 	Findings []wire.Finding `json:"findings"`
+	// GroupsOmitted counts the groups that Groups leaves out. Groups keeps those with members, and then those with the
+	// newest commit.
+	GroupsOmitted int32 `json:"groups_omitted,omitempty"`
 
 	facts judge.Facts       // ShownTo judges them again for each reader.
 	about []*subject.Set    // These are the subjects of Events.
@@ -149,8 +152,7 @@ func Look(ctx context.Context, a client.Admin) (*Site, error) {
 	}
 	slices.SortFunc(s.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
 	// This comes late, when the groups of a node that has just died may have their new coordinator.
-	s.lags, _ = positions.Groups(ctx, a, md, maxGroups, func(string) bool { return true })
-	s.Groups = sumUp(s.lags)
+	s.setGroups(positions.Groups(ctx, a, md, positions.Query{Limit: maxGroups}))
 	if events, err := allEvents(ctx, a); err == nil {
 		events = withNames(forOwner(events), md.Nodes)
 		slices.Reverse(events)

@@ -7,12 +7,11 @@ import (
 	"edged/internal/data/lag"
 	"edged/internal/data/positions"
 	"edged/record"
-	"edged/rights"
 	"edged/transport/wire"
 )
 
-// maxAskedGroups bounds the groups among which the view of a topic looks for its readers. Each costs a request.
-const maxAskedGroups = 200
+// maxTopicGroups bounds the groups in the view of a topic. Each costs a request.
+const maxTopicGroups = lag.MaxRanked
 
 // topicView is the answer of api/topics/T.
 type topicView struct {
@@ -21,6 +20,8 @@ type topicView struct {
 	Partitions    []partitionView `json:"partitions"`
 	Groups        []groupView     `json:"groups"`
 	GroupsMissing bool            `json:"groups_missing,omitempty"`
+	// GroupsOmitted counts those of the missing groups that are known to read the topic.
+	GroupsOmitted int32 `json:"groups_omitted,omitempty"`
 }
 
 // groupView is a consumer group with its lag in one topic.
@@ -43,16 +44,14 @@ func (s *Server) describeTopic(w http.ResponseWriter, r *http.Request) {
 	}
 	admin := s.cfg.Cluster.Admin()
 	positions.FillBounds(r.Context(), admin, md.Topics)
-	groups, complete := positions.Groups(r.Context(), admin, md, maxAskedGroups, func(group string) bool {
-		return s.cfg.Desk.Allows(callerOf(r), rights.Describe, rights.Resource{Kind: rights.Group, Name: group}) &&
-			s.cfg.Desk.Policy().ShowsGroupTopic(callerOf(r), group, topic)
-	})
+	reader := s.ReaderOf(r)
+	list := positions.Groups(r.Context(), admin, md, positions.Query{Topic: topic, Limit: maxTopicGroups, For: &reader})
 	view := topicView{
 		ID: md.Topics[0].ID, Nodes: nodeViews(md.Nodes), Partitions: partitionViews(md),
-		Groups: []groupView{}, GroupsMissing: !complete,
+		Groups: []groupView{}, GroupsMissing: list.IsIncomplete || list.Omitted > 0, GroupsOmitted: list.Omitted,
 	}
-	for _, g := range groups {
-		if len(g.Partitions) > 0 {
+	for _, g := range list.Groups {
+		if reader.MayDescribeGroup(g.Group, topic) { // The rules of a coordinator may be older than those of this node.
 			sum, isKnown := lag.Sum(g.Partitions)
 			view.Groups = append(view.Groups, groupView{g.Group, g.State, g.Members, sum, !isKnown, g.Partitions})
 		}

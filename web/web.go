@@ -242,7 +242,7 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	reader := s.ReaderOf(r)
-	seen.Site = seen.ShownTo(reader).ForPeople()
+	seen.Site = seen.LookAs(r.Context(), s.cfg.Cluster.Admin(), reader).ForPeople()
 	seen.Retention = keep.ShownTo(reader, seen.Retention)
 	seen.Node = s.cfg.Observer().Node
 	seen.GroupTopics = seen.TopicsByGroup()

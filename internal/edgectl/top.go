@@ -243,13 +243,7 @@ func drawSite(now, last *site.Site, since time.Duration, width, height int) stri
 		}
 		return []any{cut(t.Name, width/2), t.Records, rate, t.Partitions}
 	})
-	section(&b, rows(1), now.Groups, func(a, b site.Group) int { return cmp.Compare(b.Lag, a.Lag) }, []string{"GROUP", "STATE", "MEMBERS", "NOT READ YET"}, func(g site.Group) []any {
-		unread := fmt.Sprint(g.Lag)
-		if g.LagIncomplete {
-			unread += " or more"
-		}
-		return []any{cut(g.Name, width/2), g.State, g.Members, unread}
-	})
+	drawGroups(&b, rows(1), width, now)
 	if len(now.Events) > 0 {
 		fmt.Fprintln(&b)
 	}
@@ -259,13 +253,36 @@ func drawSite(now, last *site.Site, since time.Duration, width, height int) stri
 	return b.String()
 }
 
+// drawGroups writes the table of groups. If rows is too few, it keeps groups with members, and then the largest lags.
+func drawGroups(b *strings.Builder, rows, width int, now *site.Site) {
+	first := func(a, b site.Group) int {
+		return cmp.Or(cmp.Compare(min(b.Members, 1), min(a.Members, 1)), cmp.Compare(b.Lag, a.Lag))
+	}
+	headings := []string{"GROUP", "STATE", "MEMBERS", "NOT READ YET"}
+	sectionOf(b, rows, now.Groups, int(now.GroupsOmitted), first, headings, func(g site.Group) []any {
+		unread := fmt.Sprint(g.Lag)
+		if g.LagIncomplete {
+			unread += " or more"
+		}
+		return []any{cut(g.Name, width/2), g.State, g.Members, unread}
+	})
+}
+
 // section writes a table of at most rows items, in their order. If there are more, first selects which to show.
 func section[T any](b *strings.Builder, rows int, items []T, first func(a, b T) int, headings []string, cells func(T) []any) {
+	sectionOf(b, rows, items, 0, first, headings, cells)
+}
+
+// sectionOf is section for a list from which omitted items have been cut already.
+func sectionOf[T any](
+	b *strings.Builder, rows int, items []T, omitted int, first func(a, b T) int, headings []string,
+	cells func(T) []any,
+) {
 	if len(items) == 0 {
 		return
 	}
-	more := len(items) - rows
-	if more == 1 { // the row takes no more room than "1 more"
+	more := max(len(items)-rows, 0)
+	if more == 1 && omitted == 0 { // the row takes no more room than "1 more"
 		more = 0
 	}
 	if more > 0 {
@@ -279,8 +296,8 @@ func section[T any](b *strings.Builder, rows int, items []T, first func(a, b T) 
 	}
 	fmt.Fprintln(b)
 	_ = t.print(b) // it writes to memory
-	if more > 0 {
-		fmt.Fprintf(b, "and %d more\n", more)
+	if more+omitted > 0 {
+		fmt.Fprintf(b, "and %d more\n", more+omitted)
 	}
 }
 

@@ -61,3 +61,17 @@ func TestTop_marksALagThatLacksAPartition(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestTop_keepsTheRunningGroupOnASmallScreenAndCountsAllOthers(t *testing.T) {
+	s := &site.Site{GroupsOmitted: 100}
+	for i := range 19 {
+		s.Groups = append(s.Groups, site.Group{Name: fmt.Sprint("abandoned-", i), Lag: 1000})
+	}
+	s.Groups = append(s.Groups, site.Group{Name: "running", Members: 1})
+	for height, want := range map[int]string{0: "and 100 more", 10: "and 117 more"} {
+		text := drawSite(s, nil, 0, 80, height)
+		if !strings.Contains(text, "running") || !strings.Contains(text, want) {
+			t.Errorf("at a height of %d, want the running group and %q:\n%s", height, want, text)
+		}
+	}
+}

@@ -16,7 +16,7 @@ import (
 // Bounds on the series of one node.
 const (
 	maxTopicSeries = 1000 // the largest topics
-	maxLagSeries   = 1000 // the first by group and topic
+	maxLagSeries   = 1000 // those of groups with members, and then those of the groups with the newest commit
 )
 
 // Lag is how many records of a topic a consumer group has not read.
@@ -29,8 +29,9 @@ type Lag struct {
 type TopicFigures interface {
 	// TopicBytes returns the size of the partitions that the node leads, by topic.
 	TopicBytes() map[string]int64
-	// Lags returns at most limit lags of the groups that the node coordinates, and how many more there are.
-	Lags(limit int) (lags []Lag, omitted int)
+	// Lags offers keep each pair of a group that the node coordinates and a topic, in the order of lag.LivelierFirst.
+	// It measures and returns the lags that keep accepts.
+	Lags(keep func(group, topic string) bool) []Lag
 }
 
 var (
@@ -43,7 +44,7 @@ var (
 )
 
 // topicCollector asks the node once for each scrape, and keeps nothing.
-type topicCollector struct{ node TopicFigures }
+type topicCollector struct{ node shownFigures }
 
 func (topicCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{topicBytes, groupLag, unknownLags, omittedSeries} {
@@ -96,25 +97,40 @@ func (s shownFigures) TopicBytes() map[string]int64 {
 	return shown
 }
 
+// lagLabels returns the labels under which the reader sees the lag of a group in a topic.
+func (s shownFigures) lagLabels(group, topic string) Lag {
+	labels := Lag{Group: admin.Hidden, Topic: s.label(topic)}
+	hidesTopic := labels.Topic == admin.Hidden
+	if (hidesTopic && s.reader.SeesGroup(group)) || s.reader.SeesGroupOn(group, topic) {
+		labels.Group = group
+	}
+	return labels
+}
+
+// Lags returns at most limit lags whose names the reader sees, and how many more there are. The lags with a hidden
+// name have the same limit for themselves, so they neither displace a lag that the reader sees, nor count as omitted.
 func (s shownFigures) Lags(limit int) (shown []Lag, omitted int) {
-	lags, omitted := s.all.Lags(limit)
+	var named, hidden int
+	lags := s.all.Lags(func(group, topic string) bool {
+		if s.lagLabels(group, topic) != (Lag{Group: group, Topic: topic}) {
+			hidden++
+			return hidden <= limit
+		}
+		named++
+		return named <= limit
+	})
 	sums := map[Lag]int64{} // The keys have only the labels.
 	for _, l := range lags {
 		if l.Records < 0 { // An unknown lag is only counted.
 			shown = append(shown, l)
 			continue
 		}
-		labels := Lag{Group: admin.Hidden, Topic: s.label(l.Topic)}
-		hidesTopic := labels.Topic == admin.Hidden
-		if (hidesTopic && s.reader.SeesGroup(l.Group)) || s.reader.SeesGroupOn(l.Group, l.Topic) {
-			labels.Group = l.Group
-		}
-		sums[labels] += l.Records
+		sums[s.lagLabels(l.Group, l.Topic)] += l.Records
 	}
 	for labels, records := range sums {
 		shown = append(shown, Lag{Group: labels.Group, Topic: labels.Topic, Records: records})
 	}
-	return shown, omitted
+	return shown, max(named-limit, 0)
 }
 
 // labelText quotes a name that is not printable UTF-8. It also quotes one that begins with a quote, because two names

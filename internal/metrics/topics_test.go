@@ -3,11 +3,15 @@ package metrics
 import (
 	"fmt"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"edged/internal/admin"
+	"edged/rights"
 )
 
 type fixedFigures struct {
@@ -17,13 +21,17 @@ type fixedFigures struct {
 
 func (f fixedFigures) TopicBytes() map[string]int64 { return f.bytes }
 
-func (f fixedFigures) Lags(limit int) ([]Lag, int) {
-	return f.lags[:min(limit, len(f.lags))], max(len(f.lags)-limit, 0)
+func (f fixedFigures) Lags(keep func(group, topic string) bool) []Lag {
+	return slices.DeleteFunc(slices.Clone(f.lags), func(l Lag) bool { return !keep(l.Group, l.Topic) })
+}
+
+func readerOf(policy *rights.Policy, who rights.Who) admin.Reader {
+	return admin.NewReader(policy, who, func(string) bool { return false })
 }
 
 func scrape(t *testing.T, f fixedFigures, want ...string) string {
 	t.Helper()
-	return scrapeCollector(t, topicCollector{f}, want...)
+	return scrapeCollector(t, topicCollector{shownFigures{f, readerOf(&rights.Policy{}, rights.Who{})}}, want...)
 }
 
 // scrapeCollector returns the text of a scrape, which must have the wanted lines.
@@ -65,4 +73,25 @@ func TestTopics_everyGroupNameIsALabelOfItsOwn(t *testing.T) {
 	if strings.Count(text, "\nedged_consumer_group_lag_records{") != len(f.lags) || strings.Contains(text, "\x1b") {
 		t.Error(text)
 	}
+}
+
+func TestTopics_hiddenLagsNeitherDisplaceNorCount(t *testing.T) {
+	policy := &rights.Policy{
+		Users: []rights.User{{Name: "ann", Admin: true}},
+		Rules: []rights.Rule{
+			{User: "bob", Operation: rights.Read, Kind: rights.Topic, Name: "t"},
+			{User: "bob", Operation: rights.Read, Kind: rights.Group, Name: "mine"},
+			{User: "bob", Deny: true, Operation: rights.Describe, Kind: rights.Group, Name: "g", Prefix: true},
+		},
+	}
+	var f fixedFigures
+	for i := range maxLagSeries + 2 {
+		f.lags = append(f.lags, Lag{fmt.Sprint("g", i), "t", 1})
+	}
+	f.lags = append(f.lags, Lag{"mine", "t", 7})
+	bob := readerOf(policy, rights.Who{Name: "bob", By: rights.Certificate})
+	scrapeCollector(t, topicCollector{shownFigures{f, bob}},
+		`edged_consumer_group_lag_records{group="mine",topic="t"} 7`,
+		`edged_consumer_group_lag_records{group="(hidden)",topic="t"} 1000`,
+		`edged_omitted_series{metric="edged_consumer_group_lag_records"} 0`)
 }

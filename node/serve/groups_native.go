@@ -34,10 +34,7 @@ func (g nativeGroups) ListGroups(ctx context.Context, req wire.ListGroupsRequest
 	}
 	res := wire.ListGroupsResponse{More: more}
 	for _, l := range page {
-		res.Groups = append(res.Groups, wire.GroupListing{
-			Group: l.Group, State: l.State, ProtocolType: l.ProtocolType, Members: int32(l.Members), Coordinator: g.srv.View.Self(),
-			ConsumerProtocol: l.Consumer,
-		})
+		res.Groups = append(res.Groups, listingOf(l, g.srv.View.Self()))
 	}
 	return res, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"edged/consumergroup"
+	"edged/internal/data/lag"
 	"edged/transport/wire"
 )
 
@@ -23,11 +24,20 @@ func snapshotGroup(c *consumergroup.Coordinator, group string) groupSnapshot {
 	return groupSnapshot{c.Describe(group), positions(c, group)}
 }
 
-// CoordinatedGroups describes the consumer groups that this node coordinates. It leaves out the checkpoints of upstream
-// and bridges, and does not wait for a coordinator that is loading.
+// rankedSnapshot is a group with its place in a list that is cut.
+type rankedSnapshot struct {
+	groupSnapshot
+	activity lag.Activity
+}
+
+// CoordinatedGroups describes the consumer groups that this node coordinates: first those with members, and then the
+// others by their newest commit. It leaves out the checkpoints of upstream and bridges, and does not wait for a
+// coordinator that is loading.
 func (srv *Server) CoordinatedGroups(ctx context.Context) []wire.GroupDescription {
-	var all []wire.GroupDescription
-	for _, g := range srv.snapshotGroups(ctx) {
+	groups := srv.snapshotGroups(ctx)
+	slices.SortFunc(groups, func(a, b *rankedSnapshot) int { return lag.LivelierFirst(&a.activity, &b.activity) })
+	all := slices.Grow([]wire.GroupDescription(nil), len(groups))
+	for _, g := range groups {
 		all = append(all, g.describe(srv.View.Self()))
 	}
 	return all
@@ -44,21 +54,22 @@ func (srv *Server) CommittedOffsets(ctx context.Context) map[string][]consumergr
 	return all
 }
 
-func (srv *Server) snapshotGroups(ctx context.Context) (all []groupSnapshot) {
+func (srv *Server) snapshotGroups(ctx context.Context) (all []*rankedSnapshot) {
 	if srv.Node.Ready() != nil {
 		return nil
 	}
-	for _, g := range srv.groups.ledLogs() {
-		reply := askOnce(ctx, srv.groups, g, func(c *consumergroup.Coordinator, done func([]groupSnapshot, error)) {
-			var found []groupSnapshot
-			for _, l := range c.List() {
-				if !consumergroup.HoldsCheckpoints(l.Group) {
-					found = append(found, snapshotGroup(c, l.Group))
-				}
+	self := srv.View.Self()
+	snapshotAll := func(c *consumergroup.Coordinator, done func([]*rankedSnapshot, error)) {
+		var found []*rankedSnapshot
+		for _, g := range c.Activities() {
+			if !consumergroup.HoldsCheckpoints(g.Group) {
+				found = append(found, &rankedSnapshot{snapshotGroup(c, g.Group), activityOf(g, self)})
 			}
-			done(found, nil)
-		})
-		all = append(all, reply.value...)
+		}
+		done(found, nil)
+	}
+	for _, log := range srv.groups.ledLogs() {
+		all = append(all, askOnce(ctx, srv.groups, log, snapshotAll).value...)
 	}
 	return all
 }

@@ -1,5 +1,6 @@
 // The cluster's nodes, lock, topics, groups and events.
-import {$, bytes, count, duration, lagOf, make, number, retention, row, setChildren, setItems, setText, when, wrap} from "./text.js";
+import {$, bytes, count, duration, lagOf, make, moreGroups, number, retention, row, setChildren, setItems, setText, when,
+  wrap} from "./text.js";
 import {topicLink} from "./address.js";
 import {explained, withCode} from "./advice.js";
 import {nameOf} from "./replicas.js";
@@ -47,6 +48,8 @@ function show(c) {
     g => [name(g.name, g.consumer_protocol ? make("span", " KIP-848", "soft") : ""),
       wrap("td", ...topicsOf.get(g.name)?.map(t => topicLink(t)) ?? []), make("td", g.state),
       make("td", number(g.members), "n wide"), make("td", lagOf(g), "n")]);
+  $("more-groups").hidden = !c.groups_omitted;
+  setChildren($("more-groups"), c.groups_omitted ? [wrap("span", ...withCode(moreGroups(c.groups_omitted)))] : []);
   events(c);
 }
 

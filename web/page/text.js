@@ -117,6 +117,9 @@ export function duration(ms) {
   return s < 730 * 86400 ? count(Math.round(s / 86400), "day") : count(Math.round(s / 365 / 86400), "year");
 }
 
+// moreGroups returns the note below a list of groups that is cut.
+export const moreGroups = omitted => count(omitted, "more group") + " left out; `edgectl group list` has all.";
+
 // lagOf returns the lag of a group. A question mark stands for the partitions whose leaders have not answered.
 export function lagOf(group) {
   if (!group.lag_incomplete) return number(group.lag);

@@ -1,5 +1,6 @@
 // The view of one topic: what it keeps, its partitions, and the lag of its groups. records.js adds its records.
-import {$, bytes, count, lagOf, make, number, retention, row, setChildren, setItems, setText, wrap} from "./text.js";
+import {$, bytes, count, lagOf, make, moreGroups, number, retention, row, setChildren, setItems, setText,
+  wrap} from "./text.js";
 import {Poll, get, link, topicLink, withTimeout} from "./address.js";
 import {withCode} from "./advice.js";
 import {colourOf, hasLeader, nameOf, stateOf, symbol, trouble} from "./replicas.js";
@@ -68,7 +69,8 @@ function draw() {
   $("lags").parentElement.hidden = !topic.groups.length;
   setItems($("lags"), topic.groups.flatMap(groupRows));
   const none = topic.groups.length ? "" : "No consumer group to show.";
-  const note = topic.groups_missing ? "Groups may be missing here; `edgectl group list` has all." : none;
+  const missing = topic.groups_missing ? "Groups may be missing here; `edgectl group list` has all." : none;
+  const note = topic.groups_omitted ? moreGroups(topic.groups_omitted) : missing;
   setChildren($("lags-note"), note ? [wrap("span", ...withCode(note))] : []);
 }
 

@@ -5,11 +5,13 @@ package positions
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"edged/client"
+	"edged/internal/admin"
 	"edged/internal/data/lag"
 	"edged/record"
 	"edged/transport/wire"
@@ -56,69 +58,159 @@ type Group struct {
 	Partitions []lag.Partition
 }
 
-// Groups returns up to limit of the groups that want accepts, with their lags in the topics of md. complete is false if
-// groups may be missing.
-func Groups(
-	ctx context.Context, a client.Admin, md wire.Metadata, limit int, want func(group string) bool,
-) (groups []Group, complete bool) {
-	described, complete := describeAll(ctx, a, limit, want)
+// List is the head of a list of groups.
+type List struct {
+	// Groups is sorted by name.
+	Groups []Group
+	// Omitted counts the groups that the query selects, and that Groups lacks.
+	Omitted int32
+	// IsIncomplete is true if groups may be missing that Omitted does not count.
+	IsIncomplete bool
+}
+
+// Query selects groups.
+type Query struct {
+	// Topic selects the groups that read this topic. An empty topic selects all groups.
+	Topic string
+	// Limit is at most lag.MaxRanked.
+	Limit int32
+	// For is the user of the page, for whom a node asks. Without For, the rights of the client apply.
+	For *admin.Reader
+}
+
+// Groups returns the first groups of a query in the order of lag.LivelierFirst, with their lags in the topics of md.
+func Groups(ctx context.Context, a client.Admin, md wire.Metadata, q Query) List {
+	described, list := describeAll(ctx, a, q)
 	isWanted := map[string]bool{}
 	for _, t := range md.Topics {
 		isWanted[t.Name] = true
 	}
 	var all [][]lag.Partition
-	for _, d := range described {
-		rows := slices.DeleteFunc(lag.Partitions(&d), func(p lag.Partition) bool { return !isWanted[p.Topic] })
+	for _, g := range described {
+		rows := slices.DeleteFunc(g.partitions, func(p lag.Partition) bool { return !isWanted[p.Topic] })
 		for i := range rows {
 			rows[i].Member = ""
 		}
-		groups = append(groups, Group{d.GroupListing, rows})
+		list.Groups = append(list.Groups, Group{g.GroupListing, rows})
 		all = append(all, rows)
 	}
+	slices.SortFunc(list.Groups, func(x, y Group) int { return cmp.Compare(x.Group, y.Group) })
 	measuring, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	lag.Measure(measuring, a, md.Topics, all...)
-	return groups, complete
+	return list
+}
+
+// described is a group whose lags are not yet measured.
+type described struct {
+	lag.Activity
+	partitions []lag.Partition
+}
+
+// answer is what one node tells of the groups that it coordinates.
+type answer struct {
+	groups       []described
+	omitted      int32
+	isIncomplete bool
 }
 
 // describeAll asks all live nodes at the same time, so that a silent node hides only the groups that it coordinates.
-func describeAll(
-	ctx context.Context, a client.Admin, limit int, want func(group string) bool,
-) (all []wire.GroupDescription, complete bool) {
+// The List has only the counts.
+func describeAll(ctx context.Context, a client.Admin, q Query) ([]described, List) {
 	ctx, cancel := context.WithTimeout(ctx, groupsTimeout)
 	defer cancel()
 	md, err := a.Metadata(ctx, []string{})
 	if err != nil {
-		return nil, false
+		return nil, List{IsIncomplete: true}
 	}
-	found := make([][]wire.GroupDescription, len(md.Nodes))
-	lacks := make([]bool, len(md.Nodes))
+	answers := make([]answer, len(md.Nodes))
 	var asked sync.WaitGroup
 	for i, n := range md.Nodes {
 		if n.Alive && n.Native != "" {
-			asked.Go(func() { found[i], lacks[i] = describeAt(ctx, a, n.Native, limit, want) })
+			asked.Go(func() { answers[i] = describeAt(ctx, a, n.Native, q) })
 		}
 	}
 	asked.Wait()
-	all = slices.Concat(found...)
-	slices.SortFunc(all, func(x, y wire.GroupDescription) int { return cmp.Compare(x.Group, y.Group) })
-	// A group that has just moved is there twice.
-	all = slices.CompactFunc(all, func(x, y wire.GroupDescription) bool { return x.Group == y.Group })
-	return all[:min(len(all), limit)], len(all) <= limit && !slices.Contains(lacks, true)
+	return merge(answers, int(q.Limit))
+}
+
+// merge ranks the groups of all nodes again, and keeps the first limit. The List has only the counts.
+func merge(answers []answer, limit int) (kept []described, counts List) {
+	var all []described
+	for _, a := range answers {
+		all = append(all, a.groups...)
+		counts.Omitted += a.omitted
+		counts.IsIncomplete = counts.IsIncomplete || a.isIncomplete
+	}
+	slices.SortFunc(all, func(x, y described) int { return lag.LivelierFirst(&x.Activity, &y.Activity) })
+	isSeen := map[string]bool{}
+	for _, g := range all {
+		switch {
+		case isSeen[g.Group]: // A group that has just moved is there twice.
+		case len(kept) < limit:
+			kept = append(kept, g)
+		default:
+			counts.Omitted++
+		}
+		isSeen[g.Group] = true
+	}
+	return kept, counts
+}
+
+// coordinators asks nodes for their groups. A client.Admin implements it.
+type coordinators interface {
+	admin.Client
+	GroupsAt(ctx context.Context, addr string) ([]wire.GroupListing, error)
+	GroupAt(ctx context.Context, addr, group string) (wire.GroupDescription, error)
 }
 
 // describeAt asks a coordinator itself. A request to another node would add to the redirects that the page shows.
-func describeAt(
-	ctx context.Context, a client.Admin, addr string, limit int, want func(group string) bool,
-) (found []wire.GroupDescription, lacksSome bool) {
-	listed, err := a.GroupsAt(ctx, addr)
-	listed = slices.DeleteFunc(listed, func(g wire.GroupListing) bool { return !want(g.Group) })
-	slices.SortFunc(listed, func(x, y wire.GroupListing) int { return cmp.Compare(x.Group, y.Group) })
-	for _, g := range listed[:min(len(listed), limit)] {
-		if d, err := a.GroupAt(ctx, addr, g.Group); err == nil {
-			d.GroupListing = g
-			found = append(found, d)
+func describeAt(ctx context.Context, nodes coordinators, addr string, q Query) (found answer) {
+	ranking, err := lag.RankAt(ctx, nodes, addr, q.sent())
+	// A node of 0.10 does not know the request, and says so only to a client that may describe the cluster.
+	ranksHere := errors.Is(err, record.ErrUnsupported) || errors.Is(err, record.ErrForbidden)
+	if ranksHere {
+		ranking, err = rankListing(ctx, nodes, addr, q)
+	}
+	if err != nil {
+		return answer{isIncomplete: true}
+	}
+	found.omitted = ranking.Total
+	for _, g := range ranking.Groups {
+		d, err := nodes.GroupAt(ctx, addr, g.Group)
+		if err != nil {
+			continue
+		}
+		found.omitted--
+		partitions := lag.Partitions(&d)
+		if q.Topic == "" || slices.ContainsFunc(partitions, func(p lag.Partition) bool { return p.Topic == q.Topic }) {
+			found.groups = append(found.groups, described{g, partitions})
 		}
 	}
-	return found, err != nil || len(found) < len(listed)
+	if ranksHere && q.Topic != "" { // A listing does not tell which of the other groups read the topic.
+		return answer{groups: found.groups, isIncomplete: found.omitted > 0}
+	}
+	return found
+}
+
+// sent returns the query as it travels.
+func (q Query) sent() lag.Query {
+	sent := lag.Query{Topic: q.Topic, Limit: q.Limit}
+	if q.For != nil {
+		who := q.For.Who()
+		sent.For = &who
+	}
+	return sent
+}
+
+// rankListing ranks the groups of a node that only lists them. A listing tells the members, but no commit and no topic.
+func rankListing(ctx context.Context, nodes coordinators, addr string, q Query) (lag.Ranking, error) {
+	listed, err := nodes.GroupsAt(ctx, addr)
+	all := make([]lag.Activity, len(listed))
+	for i, g := range listed {
+		all[i] = lag.WithoutCommits(g)
+	}
+	sent := q.sent()
+	isShown := func(group string) bool { return q.For == nil || sent.Shows(*q.For, group) }
+	return lag.Rank(all, int(q.Limit), isShown), err
 }

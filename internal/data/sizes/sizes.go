@@ -3,7 +3,6 @@
 package sizes
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -296,35 +295,31 @@ func (m *Meter) TopicBytes() map[string]int64 {
 	return bytes
 }
 
-// Lags returns at most limit lags of the groups that this node coordinates, and how many more there are. A topic counts
-// only once the group has committed on it, so a consumer that never commits raises no alert.
-func (m *Meter) Lags(ctx context.Context, limit int) (lags []metrics.Lag, omitted int) {
+// Lags implements metrics.TopicFigures. A topic counts only once the group has committed on it, so a consumer that
+// never commits raises no alert.
+func (m *Meter) Lags(ctx context.Context, keep func(group, topic string) bool) (lags []metrics.Lag) {
 	ctx, cancel := context.WithTimeout(ctx, 2*measureTimeout)
 	defer cancel()
-	groups := m.Serve.CoordinatedGroups(ctx)
-	slices.SortFunc(groups, func(a, b wire.GroupDescription) int { return cmp.Compare(a.Group, b.Group) })
 	var asks []measureAsk
 	var lagOf []int // for each ask, its index in lags
-	for _, g := range groups {
+	for _, g := range m.Serve.CoordinatedGroups(ctx) {
 		byTopic := m.lagAsks(&g)
 		for _, committed := range g.Offsets {
 			ofTopic := byTopic[committed.Topic]
-			switch {
-			case len(ofTopic) == 0: // The topic has just been deleted.
-			case len(lags) >= limit:
-				omitted++
-			default:
-				asks = append(asks, ofTopic...)
-				lagOf = append(lagOf, slices.Repeat([]int{len(lags)}, len(ofTopic))...)
-				lags = append(lags, metrics.Lag{Group: g.Group, Topic: committed.Topic})
+			isDeleted := len(ofTopic) == 0
+			if isDeleted || !keep(g.Group, committed.Topic) {
+				continue
 			}
+			asks = append(asks, ofTopic...)
+			lagOf = append(lagOf, slices.Repeat([]int{len(lags)}, len(ofTopic))...)
+			lags = append(lags, metrics.Lag{Group: g.Group, Topic: committed.Topic})
 		}
 	}
 	for i, figures := range m.measure(ctx, asks) {
 		sum := &lags[lagOf[i]]
 		sum.Records = addKnown(sum.Records, figures.Records)
 	}
-	return lags, omitted
+	return lags
 }
 
 // lagAsks returns what to measure for a group, by topic. An assignment comes from a client, and may name any partition.
