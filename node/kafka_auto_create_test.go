@@ -43,6 +43,27 @@ func askForTopics(t *testing.T, n *testNode, allowCreation bool, names ...string
 	return errs
 }
 
+// creationOfManyTopics asks for more new topics than one request creates.
+func creationOfManyTopics() *kmsg.MetadataRequest {
+	req := &kmsg.MetadataRequest{AllowAutoTopicCreation: true}
+	for i := range 100 {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(fmt.Sprint("many", i))})
+	}
+	return req
+}
+
+func wantUnknownTopics(t *testing.T, resp *kmsg.MetadataResponse) {
+	t.Helper()
+	if len(resp.Topics) == 0 {
+		t.Fatal("the answer has no topic")
+	}
+	for _, topic := range resp.Topics {
+		if topic.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+			t.Fatalf("topic %s has the error %v", *topic.Topic, kerr.ErrorForCode(topic.ErrorCode))
+		}
+	}
+}
+
 func missingEvents(n *testNode) []board.Event {
 	events, _ := n.board.Events.After(0)
 	return slices.DeleteFunc(events, func(e board.Event) bool { return e.Kind != board.EventMissing })
@@ -130,6 +151,7 @@ func TestAutoCreation_leavesRoomForOwnTopics(t *testing.T) {
 			t.Errorf("a topic and a log of MQTT get the errors %v", errs)
 		}
 		wantEvents(t, n, "too near its limits for auto-creation); type: edgectl topic create more")
+		wantUnknownTopics(t, raw[*kmsg.MetadataResponse](t, n, creationOfManyTopics()))
 	})
 }
 
@@ -239,5 +261,34 @@ func TestMQTTLog_isSafeWhoeverCreatesIt(t *testing.T) {
 		if cameras := topic("cameras"); !cameras.Configs.UpstreamKeeps {
 			t.Errorf("the size limit deletes unforwarded records: %v", cameras.Settings)
 		}
+	})
+}
+
+func TestAutoCreation_keepsTheFirstRecordsToManyTopics(t *testing.T) {
+	testrun.SkipIn(t, testrun.Quick, "it creates hundreds of topics")
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		const topics = 400 // franz-go fails the records of a topic that five answers have called unknown.
+		nodes := startClusterWith(t, 1, autoCreating(1))
+		var records []*kgo.Record
+		for i := range topics {
+			records = append(records, &kgo.Record{Topic: fmt.Sprint("table", i)})
+		}
+		producer := kafkaClient(t, nodes, kgo.AllowAutoTopicCreation())
+		for _, result := range producer.ProduceSync(within(t), records...) {
+			if result.Err != nil || result.Record.Offset != 0 {
+				t.Fatalf("topic %s: offset %d, %v", result.Record.Topic, result.Record.Offset, result.Err)
+			}
+		}
+	})
+}
+
+func TestAutoCreation_letsNoClientWithoutTheRightWait(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		bob := kafkaAs(t, auditedNode(t), "bob", "hunter2")
+		resp, err := creationOfManyTopics().RequestWith(within(t), bob.SeedBrokers()[0])
+		noErrors(t, err)
+		wantUnknownTopics(t, resp)
 	})
 }

@@ -97,6 +97,11 @@ func (srv *Server) makeTopic(ctx context.Context, cmd *metadata.CreateTopic) (*m
 // awaitUsable waits for the leaders of a topic that this node's copy of the metadata has just got.
 func (srv *Server) awaitUsable(ctx context.Context, cmd *metadata.CreateTopic) (*metadata.Topic, error) {
 	srv.awaitLeaders(ctx, cmd.ID)
+	return srv.createdTopic(cmd)
+}
+
+// createdTopic returns the topic that cmd has added to this node's copy of the metadata.
+func (srv *Server) createdTopic(cmd *metadata.CreateTopic) (*metadata.Topic, error) {
 	t := srv.View.Picture().TopicByID(cmd.ID)
 	if t == nil {
 		return nil, fmt.Errorf("topic %q was deleted meanwhile: %w", cmd.Name, record.ErrUnknownTopic)

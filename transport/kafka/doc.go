@@ -5,6 +5,7 @@
 //
 //	conn.go, call.go, writer.go  a connection: reading, ordering and writing requests
 //	fetchwait.go                 waiting fetches, and answering inline
+//	autocreate.go                creating the topics that Metadata asks for
 //	guard.go, share.go           authorization, limits and quotas
 //	proxy*.go, relay.go          serving the whole cluster through one node
 //	sticky.go                    which node that is for a client
