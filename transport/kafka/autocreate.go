@@ -78,8 +78,7 @@ func (q *call) autoCreate(ctx context.Context, asked []askedTopic) {
 	pace := &q.conn.carry.creations
 	began := time.Now()
 	// A repetition names all topics for which the client still waits, so short requests pile up one batch at most.
-	// A client that adds its topics one by one has waited for each answer.
-	mayPileUp := len(asked) > maxAutoCreate && len(unknown) > 1
+	mayPileUp := len(asked) > maxAutoCreate
 	batch := creationBatch{closed: mayPileUp && began.Before(pace.resume)}
 	for i, t := range unknown {
 		if batch.closed {
@@ -95,7 +94,7 @@ func (q *call) autoCreate(ctx context.Context, asked []askedTopic) {
 		}
 	}
 	q.addLeaders(ctx, batch.created)
-	if mayPileUp && len(batch.created) > 0 {
+	if len(batch.created) > 0 {
 		pace.note(len(batch.created), time.Since(began), time.Now())
 	}
 }

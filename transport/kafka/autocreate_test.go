@@ -158,13 +158,23 @@ func TestAutoCreate_pausesOnlyRequestsForManyTopics(t *testing.T) {
 		if got := c.askToCreate(many...); got.usable != 128 {
 			t.Errorf("after the pause: %+v", got)
 		}
-		if got := c.askToCreate(many[:129]...); got.usable != 129 {
-			t.Errorf("one new topic among many old topics has to wait: %+v", got)
-		}
-		time.Sleep(pause)
-		c.askToCreate(many...) // Another pause begins.
 		if got := c.askToCreate(numbered("few", 64)...); got.usable != 64 {
-			t.Errorf("a short request has to wait: %+v", got)
+			t.Errorf("a short request has to wait in the second pause: %+v", got)
+		}
+	})
+}
+
+// For each new topic, a connected librdkafka sends a request that also names all earlier topics without an answer.
+func TestAutoCreate_pausesRequestsThatEachAddOneTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := connectToCreator(t, slowCreator{})
+		names := numbered("t", 100)
+		var got topicCounts
+		for i := range names {
+			got = c.askToCreate(names[:i+1]...)
+		}
+		if got != (topicCounts{usable: 64, waiting: 36}) {
+			t.Errorf("the last request got %+v", got)
 		}
 	})
 }
