@@ -23,6 +23,9 @@ const (
 	// answer, which also waits for leaders. sarama asks four times, and so gets maxAutoCreate topics on any card.
 	minAutoCreate  = 16
 	autoCreateTime = 4 * time.Second
+	// Requests that follow each other within repetitionGap count as a backlog, and prolong a pause up to maxPause.
+	repetitionGap = 200 * time.Millisecond
+	maxPause      = 15 * time.Second
 )
 
 // isLastOfBatch reports whether a batch ends with its next topic. tried counts the earlier topics, which took spent.
@@ -39,8 +42,8 @@ type creationPace struct {
 	// created counts the topics since the last pause, and spent is the time that they took.
 	created int
 	spent   time.Duration
-	// resume is the end of the last pause.
-	resume time.Time
+	// paused and resume are the start and the end of the last pause.
+	paused, resume time.Time
 }
 
 // note counts a batch that has ended now. A pause follows each maxAutoCreate topics, and lasts half of their time.
@@ -48,7 +51,16 @@ func (p *creationPace) note(created int, spent time.Duration, now time.Time) {
 	p.created += created
 	p.spent += spent
 	if p.created >= maxAutoCreate {
-		*p = creationPace{resume: now.Add(p.spent / 2)}
+		*p = creationPace{paused: now, resume: now.Add(p.spent / 2)}
+	}
+}
+
+// prolong notes a request that has been answered now without a batch, because of the pause. The pause must outlast the
+// backlog, or the requests at its end would wait for further batches.
+func (p *creationPace) prolong(now time.Time) {
+	next := now.Add(repetitionGap)
+	if next.After(p.resume) && next.Sub(p.paused) <= maxPause {
+		p.resume = next
 	}
 }
 
@@ -79,7 +91,8 @@ func (q *call) autoCreate(ctx context.Context, asked []askedTopic) {
 	began := time.Now()
 	// A repetition names all topics for which the client still waits, so short requests pile up one batch at most.
 	mayPileUp := len(asked) > maxAutoCreate
-	batch := creationBatch{closed: mayPileUp && began.Before(pace.resume)}
+	isPaused := mayPileUp && began.Before(pace.resume)
+	batch := creationBatch{closed: isPaused}
 	for i, t := range unknown {
 		if batch.closed {
 			t.err = q.whyNotTried(t.Name, batch.noRoom)
@@ -94,7 +107,9 @@ func (q *call) autoCreate(ctx context.Context, asked []askedTopic) {
 		}
 	}
 	q.addLeaders(ctx, batch.created)
-	if len(batch.created) > 0 {
+	if isPaused {
+		pace.prolong(time.Now())
+	} else if len(batch.created) > 0 {
 		pace.note(len(batch.created), time.Since(began), time.Now())
 	}
 }

@@ -178,3 +178,20 @@ func TestAutoCreate_pausesRequestsThatEachAddOneTopic(t *testing.T) {
 		}
 	})
 }
+
+func TestAutoCreate_pausesWhileABacklogLastsButNotForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := connectToCreator(t, slowCreator{})
+		many := numbered("t", 130)
+		c.askToCreate(many...)
+		paused := time.Now()
+		resumed := paused
+		for c.askToCreate(many...).usable == 64 && resumed.Sub(paused) < time.Minute {
+			time.Sleep(repetitionGap / 2)
+			resumed = time.Now()
+		}
+		if pause := resumed.Sub(paused); pause != maxPause {
+			t.Errorf("the pause took %v", pause)
+		}
+	})
+}
