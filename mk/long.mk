@@ -111,10 +111,12 @@ overload: $(if $(BIN),,build) ## offer each way in twice what it takes on such c
 	$(run_pace) -run '^TestOverload_'
 
 # DATA is a data directory that the first run fills, and later runs reuse. SIZE=10 leaves 2 GB there.
+# FULL is such a directory for the site near its limits. That site has one size, so a SIZE above 1 runs only the searches.
 .PHONY: bench-aged
-bench-aged: $(if $(BIN),,build) ## measure searches by key at a site that is a year old (SIZE=1 or 10, DATA=DIR, BIN=DIR)
+bench-aged: $(if $(BIN),,build) ## measure a year-old site, and a site near its limits (SIZE=1 or 10, DATA=DIR, FULL=DIR, BIN=DIR)
 	EDGED_AGED_SIZE='$(or $(SIZE),1)' EDGED_AGED_DATA='$(abspath $(DATA))' EDGED_TEST_BIN='$(abspath $(or $(BIN),bin))' \
-		$(TEST) -count=1 -v -timeout 2h -run '^TestAged$$' ./test
+		EDGED_AGED_FULL='$(abspath $(FULL))' \
+		$(TEST) -count=1 -v -timeout 2h -run '^TestAged$(if $(filter-out 1,$(SIZE)),$$)' ./test
 
 DEVICES ?= 200
 .PHONY: bench-charts

@@ -31,6 +31,8 @@ type agedSite struct {
 	t       *testing.T
 	node    *node
 	sensors int
+	// socket, if set, is how edgectl reaches a node that may have users.
+	socket string
 	// commandCPU is the processor time of edgectl in the present row of the table.
 	commandCPU time.Duration
 }
@@ -206,7 +208,7 @@ func (s *agedSite) measure(what string, search func() (int, error)) {
 
 // edgectl returns the output of a command, and counts its processor time. Unlike ctl.run, it may take minutes.
 func (s *agedSite) edgectl(args ...string) string {
-	line := append([]string{"--node", s.node.addr.Native}, args...)
+	line := append([]string{"--node", cmp.Or(s.socket, s.node.addr.Native)}, args...)
 	cmd := exec.CommandContext(s.t.Context(), program(s.t, "edgectl"), line...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
