@@ -23,6 +23,8 @@ const (
 	// answer, which also waits for leaders. sarama asks four times, and so gets maxAutoCreate topics on any card.
 	minAutoCreate  = 16
 	autoCreateTime = 4 * time.Second
+	// pauseAfter is the time of creation after which a pause is due, also if the requests add their topics one by one.
+	pauseAfter = 2 * autoCreateTime
 	// Requests that follow each other within repetitionGap count as a backlog, and prolong a pause up to maxPause.
 	repetitionGap = 200 * time.Millisecond
 	maxPause      = 15 * time.Second
@@ -46,11 +48,17 @@ type creationPace struct {
 	paused, resume time.Time
 }
 
-// note counts a batch that has ended now. A pause follows each maxAutoCreate topics, and lasts half of their time.
+// holdsBack reports whether a request for so many topics falls into a pause. A repetition names all topics for which
+// the client still waits, so short requests pile up one batch at most.
+func (p *creationPace) holdsBack(topics int, now time.Time) bool {
+	return topics > maxAutoCreate && now.Before(p.resume)
+}
+
+// note counts a batch that has ended now. A pause follows maxAutoCreate topics or pauseAfter, and lasts half as long.
 func (p *creationPace) note(created int, spent time.Duration, now time.Time) {
 	p.created += created
 	p.spent += spent
-	if p.created >= maxAutoCreate {
+	if p.created >= maxAutoCreate || p.spent >= pauseAfter {
 		*p = creationPace{paused: now, resume: now.Add(p.spent / 2)}
 	}
 }
@@ -89,9 +97,7 @@ func (q *call) autoCreate(ctx context.Context, asked []askedTopic) {
 	}
 	pace := &q.conn.carry.creations
 	began := time.Now()
-	// A repetition names all topics for which the client still waits, so short requests pile up one batch at most.
-	mayPileUp := len(asked) > maxAutoCreate
-	isPaused := mayPileUp && began.Before(pace.resume)
+	isPaused := pace.holdsBack(len(asked), began)
 	batch := creationBatch{closed: isPaused}
 	for i, t := range unknown {
 		if batch.closed {

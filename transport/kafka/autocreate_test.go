@@ -20,6 +20,8 @@ import (
 type slowCreator struct {
 	*fakeBroker
 	commitTime time.Duration
+	// leaderWait is how long each wait for the leaders of existing topics takes.
+	leaderWait time.Duration
 	// refusal, if set, is the error of each creation.
 	refusal error
 }
@@ -36,6 +38,8 @@ func (b slowCreator) CreateTopic(ctx context.Context, req CreateTopic) (Topic, e
 	}
 	return b.fakeBroker.CreateTopic(ctx, req)
 }
+
+func (b slowCreator) AwaitLeaders(context.Context, []string) { time.Sleep(b.leaderWait) }
 
 // connectToCreator returns a client of a server with auto-creation. It works in virtual time.
 func connectToCreator(t *testing.T, broker slowCreator, changes ...func(*Config)) *client {
@@ -145,11 +149,12 @@ func TestAutoCreate_answersInTimeOnASlowCard(t *testing.T) {
 
 func TestAutoCreate_pausesOnlyRequestsForManyTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := connectToCreator(t, slowCreator{commitTime: 10 * time.Millisecond})
+		const leaderWait = 400 * time.Millisecond
+		c := connectToCreator(t, slowCreator{commitTime: 10 * time.Millisecond, leaderWait: leaderWait})
 		many := numbered("many", 200)
 		began := time.Now()
 		c.askToCreate(many...)
-		pause := time.Since(began) / 2
+		pause := (time.Since(began) - leaderWait) / 2
 		resume := time.Now().Add(pause)
 		if got := c.askToCreate(many...); got != (topicCounts{usable: 64, waiting: 136}) || time.Until(resume) != pause {
 			t.Errorf("a repetition got %+v after %v", got, pause-time.Until(resume))
@@ -192,6 +197,17 @@ func TestAutoCreate_pausesWhileABacklogLastsButNotForEver(t *testing.T) {
 		}
 		if pause := resumed.Sub(paused); pause != maxPause {
 			t.Errorf("the pause took %v", pause)
+		}
+	})
+}
+
+func TestAutoCreate_pausesAfterFewTopicsThatTookLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := connectToCreator(t, slowCreator{commitTime: pauseAfter})
+		names := numbered("t", 100)
+		c.askToCreate(names[0])
+		if got := c.askToCreate(names...); got != (topicCounts{usable: 1, waiting: 99}) {
+			t.Errorf("the next request got %+v", got)
 		}
 	})
 }
