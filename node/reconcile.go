@@ -147,7 +147,7 @@ func (r *reconciler) followChange() {
 		return
 	}
 	r.connect(p)
-	n.placement.PublishLeaders(p)
+	n.placement.PublishLeaders()
 	r.assignReplicas(p, asOf)
 	n.mqtt.server().TopicsChanged()
 	n.ports.router.TopicsChanged()
@@ -166,7 +166,8 @@ func (r *reconciler) reconcile() (more bool) {
 	r.reportRemoved(p)
 	r.connect(p)
 	r.checkRemoved(p)
-	n.placement.PublishLeaders(p)
+	n.placement.PublishLeaders()
+	n.placement.ForgetDeletedLeaders(p)
 	if text := n.member.Alone(); text != "" && !r.aloneReported {
 		r.aloneReported = true
 		n.warnEvent(board.EventConfig, text)

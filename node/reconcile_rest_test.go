@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/record"
 	"edged/transport/wire"
 )
 
@@ -50,5 +51,34 @@ func TestReconcile_newTopicsDoNotWaitForTheRest(t *testing.T) {
 		if withRest > withoutRest+restAfterRound(partitions) {
 			t.Errorf("%d topics took %v on a small site, and %v on a large site", newTopics, withoutRest, withRest)
 		}
+	})
+}
+
+// A new topic follows each deletion within one rest, so no round sees fewer partitions than the round before.
+func TestReconcile_forgetsTheLeadersOfReplacedTopics(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startCluster(t, 1)[0]
+		create := func(name string, partitions int32) record.GroupID {
+			_, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: name, Partitions: partitions})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return n.view.Picture().Topic(name).Partitions[0].Group
+		}
+		isAnnounced := func(g record.GroupID) bool {
+			_, ok := n.gossip.Leader(g)
+			return ok
+		}
+		for i := range 8 {
+			create(fmt.Sprint("wide", i), 100)
+		}
+		old := create("old", 1)
+		await(t, "the leader of the old topic", func() bool { return isAnnounced(old) })
+		if err := n.Broker().DeleteTopic(within(t), wire.DeleteTopicRequest{Name: "old"}); err != nil {
+			t.Fatal(err)
+		}
+		create("new", 1)
+		await(t, "gossip to forget the old topic", func() bool { return !isAnnounced(old) })
 	})
 }

@@ -22,14 +22,21 @@ func (c *Controller) LeaderChanged(change partition.LeaderChange) {
 }
 
 // PublishLeaders gives gossip the partitions that this node has begun to lead.
-func (c *Controller) PublishLeaders(p *metadata.Picture) {
+func (c *Controller) PublishLeaders() {
 	if updates := c.leaders.take(); len(updates) > 0 {
 		c.Gossip.PublishLeaders(updates)
 	}
-	if p.PartitionCount() < c.partitionCount { // else the leaders of deleted topics would fill gossip's table
+}
+
+// ForgetDeletedLeaders removes the leaders of deleted topics from gossip's table, which they would fill in the end. It
+// visits the table only after a deletion.
+func (c *Controller) ForgetDeletedLeaders(p *metadata.Picture) {
+	// Group ids are never reused, so this count rises with each deletion, even if new topics have followed it.
+	unusedGroups := p.NextGroup() - record.GroupID(p.PartitionCount())
+	if unusedGroups != c.unusedGroups {
 		c.Gossip.RetainLeaders(func(g record.GroupID) bool { _, ok := p.Group(g); return ok })
 	}
-	c.partitionCount = p.PartitionCount()
+	c.unusedGroups = unusedGroups
 }
 
 // leaderUpdates collects the leaders that gossip should spread: the newest of each group here.

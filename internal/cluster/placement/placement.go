@@ -90,8 +90,8 @@ type Controller struct {
 	lending    atomic.Bool // this node stops, and hands the only vote on the metadata to the other one
 
 	// The reconcile loop owns the rest.
-	partitionCount int    // in the cluster, at the last round
-	pairText       string // of the last event about two nodes
+	unusedGroups record.GroupID // group ids that were given out and had no partition, at the last round
+	pairText     string         // of the last event about two nodes
 }
 
 // New returns the Controller of a node.
