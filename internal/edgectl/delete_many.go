@@ -143,8 +143,9 @@ func (d nameDeletion[T]) removeAll(c *cli.Context) ([]string, error) {
 			}
 		}
 		if failure != nil {
-			count := units.Count(len(deleted), d.kind)
-			return deleted, fmt.Errorf("stopped after %s; repeat the command for the rest: %w", count, failure)
+			// A deletion whose answer is missing may still have happened.
+			const text = "stopped after at least %s; repeat the command for the rest: %w"
+			return deleted, fmt.Errorf(text, units.Count(len(deleted), d.kind), failure)
 		}
 		select {
 		case <-progress.tick:

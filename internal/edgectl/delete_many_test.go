@@ -2,6 +2,7 @@ package edgectl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -74,6 +75,7 @@ func TestGroupDelete_takesNamesPatternsAndAges(t *testing.T) {
 		t.Errorf("a dry run gives %+v", listed)
 	}
 	wantDeleted(t, "group delete --older-than 1h --yes")
+	wantExit(t, "group delete --older-than 1h b1", 0, "skipping 1 group with a newer commit")
 	wantDeleted(t, "group delete --pattern a.? --yes", "a.3")
 	wantDeleted(t, "group delete --pattern a? --yes", "a1", "a2")
 	wantDeleted(t, "group delete b2 b1 b2", "b1", "b2")
@@ -90,12 +92,33 @@ func TestTopicDelete_takesNamesAndPatterns(t *testing.T) {
 	mustRun(t, "z\n", "produce b2")
 
 	wantExit(t, "topic delete a1 nothing", exitNotFound, "nothing")
+	wantExit(t, "topic delete a1 __mqtt --dry-run", exitRefused, "__mqtt holds the state of MQTT")
 	wantExit(t, "topic delete a1 --dry-run", 0, "would delete 1 topic")
 	wantExit(t, "topic delete --pattern * --dry-run", 0, "skipping 2 log topics of MQTT")
 	wantDeleted(t, "topic delete --pattern a? --yes", "a1", "a2")
 	wantExit(t, "topic delete b1 b2", 0, "this deletes 3 records of 2 topics")
 	wantDeleted(t, "topic delete --pattern * --yes", "z")
 	wantDeleted(t, "topic delete zigbee __hourly.z", "__hourly.z", "zigbee")
+}
+
+func TestTopicDelete_sparesATopicThatIsNewSinceTheListing(t *testing.T) {
+	n := startSite(t, &realNode{})
+	mustRun(t, "", "topic create t")
+	listed := edgectlJSON[deletionResult[wire.Topic]](t, "topic delete t --dry-run").Selected[0]
+	mustRun(t, "", "topic delete t")
+	mustRun(t, "", "topic create t")
+	cl, err := client.New(client.Config{Nodes: []string{n.addrs.Native}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = removeTopic(t.Context(), cl.Admin(), "t", listed.ID)
+	if !errors.Is(err, errChanged) {
+		t.Errorf("the deletion returns %v", err)
+	}
+	if err := cl.Close(); err != nil {
+		t.Error(err)
+	}
+	mustRun(t, "", "topic describe t")
 }
 
 func TestTopicDelete_sparesTheLogOfAnEarlierMap(t *testing.T) {

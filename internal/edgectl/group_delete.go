@@ -93,6 +93,9 @@ func (s nameSelection) groupDeletion(c *cli.Context, cl client.Admin, groups []*
 		}
 	}
 	noteSkipped(c, unknownAge, "group", " of unknown age; select them without --older-than")
+	if s.pattern == nil {
+		noteSkipped(c, len(groups)-len(d.selected)-unknownAge, "group", " with a newer commit")
+	}
 	d.warnings = []string{"this deletes " + units.Count(len(d.names), "group") + " with all committed offsets"}
 	return d
 }

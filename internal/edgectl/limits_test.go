@@ -31,7 +31,8 @@ func TestNearLimit_isShownAndChangesNoExitCode(t *testing.T) {
 	}
 	// The exit code of doctor also depends on this machine, but only a failure changes it.
 	out, _, _ := edgectl(t, "", "doctor")
-	lines := slices.DeleteFunc(strings.Split(out, "\n"), func(line string) bool { return !strings.Contains(line, text) })
+	isOther := func(line string) bool { return !strings.Contains(line, text) }
+	lines := slices.DeleteFunc(strings.Split(out, "\n"), isOther)
 	if len(lines) != 1 || !strings.HasPrefix(lines[0], "warning") {
 		t.Errorf("doctor says:\n%s", out)
 	}

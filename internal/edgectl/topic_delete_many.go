@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"edged/client"
+	"edged/internal/mqtt/queue"
 	"edged/internal/mqtt/route"
+	"edged/record"
 	"edged/rights"
 	"edged/site"
 	"edged/transport/mqtt"
@@ -43,10 +45,17 @@ func deleteTopics(c *cli.Context) error {
 }
 
 func topicDeletion(c *cli.Context, cl *client.Client, topics []wire.Topic) nameDeletion[listedTopic] {
+	listedIDs := map[string]string{}
+	for _, t := range topics {
+		listedIDs[t.Name] = t.ID
+	}
 	d := nameDeletion[listedTopic]{
 		kind: "topic", table: newTable("TOPIC", "PARTITIONS", "SIZE", "OLDEST", "RETENTION"),
 		// The metadata takes one change at a time, so further requests would only spend their --timeout in a queue.
-		atOnce: 1, remove: cl.Admin().DeleteTopic,
+		atOnce: 1,
+		remove: func(ctx context.Context, name string) error {
+			return removeTopic(ctx, cl.Admin(), name, listedIDs[name])
+		},
 	}
 	if len(topics) == 0 {
 		return d
@@ -65,6 +74,19 @@ func topicDeletion(c *cli.Context, cl *client.Client, topics []wire.Topic) nameD
 	return d
 }
 
+// removeTopic deletes the topic that was listed. A topic that was created under its name while the question waited has
+// records that the operator has not seen.
+func removeTopic(ctx context.Context, cl client.Admin, name, listedID string) error {
+	md, err := describeTopics(ctx, cl, []string{name})
+	if err != nil {
+		return err
+	}
+	if md.Topics[0].ID != listedID {
+		return errChanged
+	}
+	return cl.DeleteTopic(ctx, name)
+}
+
 // topics returns the topics that are named, or those that match the pattern. A topic that is named must exist.
 func (s nameSelection) topics(c *cli.Context, cl client.Admin) (topics []wire.Topic, err error) {
 	if s.pattern != nil {
@@ -79,7 +101,16 @@ func (s nameSelection) topics(c *cli.Context, cl client.Admin) (topics []wire.To
 		}
 		topics = append(topics, md.Topics...)
 	}
+	if i := slices.IndexFunc(topics, holdsLiveState); i >= 0 {
+		return nil, fmt.Errorf("topic %s holds the state of MQTT: %w", topics[i].Name, record.ErrRefused)
+	}
 	return topics, nil
+}
+
+// holdsLiveState reports whether a topic holds the state of MQTT and has a leader. Nodes refuse to delete such a topic.
+func holdsLiveState(t wire.Topic) bool {
+	hasLeader := func(p wire.Partition) bool { return p.Leader != record.NoNode }
+	return queue.IsOwn(t.Name) && slices.ContainsFunc(t.Partitions, hasLeader)
 }
 
 func (s nameSelection) matchingTopics(c *cli.Context, cl client.Admin) ([]wire.Topic, error) {

@@ -156,7 +156,8 @@ func TestAutoCreate_pausesOnlyRequestsForManyTopics(t *testing.T) {
 		c.askToCreate(many...)
 		pause := (time.Since(began) - leaderWait) / 2
 		resume := time.Now().Add(pause)
-		if got := c.askToCreate(many...); got != (topicCounts{usable: 64, waiting: 136}) || time.Until(resume) != pause {
+		got := c.askToCreate(many...)
+		if got != (topicCounts{usable: 64, waiting: 136}) || time.Until(resume) != pause {
 			t.Errorf("a repetition got %+v after %v", got, pause-time.Until(resume))
 		}
 		time.Sleep(pause)

@@ -143,7 +143,8 @@ var arrows = []arrow{
 		why: "it talks to a node as any client does; storage, partition and metadata are for dump and repair, " +
 			"which read what a stopped node has; node/config and login are for import, which writes settings and " +
 			"compares keys"},
-	{pkg: "test", tests: []string{"internal/history/summary", "client", "record", "storage", "transport/wire", "transport/mqtt"},
+	{pkg: "test", tests: []string{"internal/history/summary", "internal/access/userbatch", "client", "login", "record",
+		"storage", "transport/wire", "transport/mqtt"},
 		why: "it tries processes from outside, as users do; storage is for comparing what they left on disk"},
 	{pkg: "internal/dev/examples", tests: []string{"client", "node", "node/config", "record", "transport/wire"},
 		why: "the examples start the nodes that they talk to"},
