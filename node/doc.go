@@ -44,7 +44,7 @@
 //	history             keys.go (last values), keyindex.go, summaries.go, truetime.go
 //	limits              memory.go, large.go (the size of a message), http_conns.go, refusals.go (who was turned away),
 //	                    limits.go (how full the site is),
-//	                    wrong_port.go (MQTT clients at the port of another protocol)
+//	                    wrong_port.go (MQTT and Kafka clients at the port of another protocol)
 //	nodes that return   resync.go (old disk), inquiry.go (locked out), split_tls.go (advice), mqtt_absence.go
 //	the machine         address_machine.go, advertise_*.go (changes of its network), private.go (modes of files)
 //	a witness           witness.go

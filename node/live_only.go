@@ -87,6 +87,7 @@ func (l *LiveMQTT) openFront(outage error) (err error) {
 	b := l.base
 	deps := mqttDeps{hostNames: pairer.HostNames, isLeaving: func(string) bool { return false }}
 	deps.authorities = func() []*x509.Certificate { return nil }
+	deps.adviseKafkaPort = func() string { return noKafkaAdvice }
 	deps.trust, err = trust.New(trust.Config{
 		View: b.view, Identity: b.ident, Clock: b.board.Clock, Settings: b.live.Load, Dir: b.stateDir(),
 		Data: b.dataDir(), Logger: b.log, Stop: b.ctx.Done(),

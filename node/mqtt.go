@@ -15,6 +15,7 @@ func (n *Node) openMQTT() error {
 	cfg, err := n.mqtt.openListeners(mqttDeps{
 		trust: n.ports.trust, auth: n.ports.auth, router: n.ports.router,
 		hostNames: n.hostNames, authorities: n.deviceAuthorities, isLeaving: n.reach.isLeaving,
+		adviseKafkaPort: n.adviseKafkaPort,
 	})
 	if err != nil {
 		return err

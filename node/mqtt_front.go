@@ -45,6 +45,8 @@ type mqttDeps struct {
 	authorities func() []*x509.Certificate
 	// isLeaving reports whether a local address is a shared address that is about to leave the machine.
 	isLeaving func(local string) bool
+	// adviseKafkaPort returns the advice for a Kafka client at an MQTT port.
+	adviseKafkaPort func() string
 }
 
 // openListeners opens the listeners, and returns what their server takes from the settings, the users and the router.

@@ -82,6 +82,7 @@ func (f *mqttFront) listenDefault() error {
 func (f *mqttFront) serve(whenReady func(handshake) handshake) {
 	for _, l := range f.listeners {
 		port := transport.Port{Secure: whenReady(f.secure(l)), Route: f.route(l)}
+		port = refusingKafka(port, mqttPortUse, f.deps.auth, f.deps.adviseKafkaPort)
 		f.wg.Go(func() { _ = f.accept.ServePort(l.ln, port) })
 	}
 }

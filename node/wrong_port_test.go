@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"edged/transport/wire"
 )
 
@@ -38,6 +40,25 @@ func TestWrongPort_isRefusedAtOnceAndNamesTheRightPort(t *testing.T) {
 					t.Errorf("no %s in %q", right, l.Advice)
 				}
 			}
+		}
+	})
+}
+
+func TestWrongPort_namesTheKafkaPortToAKafkaClient(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		n := startClusterWith(t, 1, func(c *Config, _ *Options) { c.MQTTAddr = "127.0.0.1:0" })[0]
+		formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID("meter"))
+		request := string(formatter.AppendRequest(nil, &kmsg.ApiVersionsRequest{Version: 3}, 1))
+		for i, at := range []net.Addr{n.mqtt.addrs()[0], n.ports.native.Addr(), n.ports.http.Addr()} {
+			start := time.Now()
+			sendUntilClosed(t, mustDial(t, at.String()), request)
+			if took := time.Since(start); took >= time.Second {
+				t.Errorf("the refusal took %v", took)
+			}
+			const line = "Kafka wrong_port /meter %d: the client speaks Kafka to port %d,"
+			wantRefusals(t, n, fmt.Sprintf(line, i+1, portOf(at)))
+			wantAdvice(t, n, fmt.Sprintf("Set the client to port %d", portOf(n.ports.kafka[0].ln.Addr())))
 		}
 	})
 }

@@ -17,7 +17,7 @@ type Conn struct {
 	socket *socket // nil unless Conn is a bare TCP connection
 	busy   bool    // the last read filled its buffer; touched by the reader only
 	first  [4]byte
-	unread []byte // what is left of first for Read; touched by the reader only
+	unread []byte // what was peeked at, and is left for Read; touched by the reader only
 
 	bounded bool // Secure has it, and may read left more bytes
 	left    int
@@ -34,6 +34,26 @@ func (c *Conn) peek(timeout time.Duration) error {
 	}
 	c.unread = c.first[:]
 	return c.SetReadDeadline(time.Time{})
+}
+
+// Peek returns the next n bytes of a connection that a Server has accepted, and leaves them for Read. It returns fewer
+// bytes if the connection ends or the timeout passes, and none for any other connection. It clears the read deadline.
+// Only the connection's reader may call Peek.
+func Peek(nc net.Conn, n int, timeout time.Duration) []byte {
+	c, ok := nc.(*Conn)
+	if !ok {
+		return nil
+	}
+	if had := len(c.unread); had < n {
+		all := make([]byte, n)
+		copy(all, c.unread)
+		// The next Read meets a lasting error again.
+		_ = c.SetReadDeadline(time.Now().Add(timeout))
+		got, _ := io.ReadFull(c.Conn, all[had:])
+		_ = c.SetReadDeadline(time.Time{})
+		c.unread = all[:had+got]
+	}
+	return c.unread[:min(n, len(c.unread))]
 }
 
 // Read returns the peeked bytes first.

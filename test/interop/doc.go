@@ -9,6 +9,7 @@
 //	make interop SHORT=1                        without what takes long; what CI runs
 //	make interop RUN=TestPage PICTURES=DIR      the page in Chromium, with pictures
 //	make interop RUN=TestFindsLeader            the pauses of clients when a node fails, as a table (root)
+//	make interop RUN=TestKafkaMistakes          ten common mistakes of Kafka clients, each with its remedy
 //	make interop RUN=TestStress STRESS=10m      24 clients for ten minutes while leaders are killed
 //	make interop RUN=TestTransactions FOR=10m   Streams and three clients copy exactly once under kills
 //	make interop RUN=TestMQTTKills CUTS=33      100 MQTT clients while leaders vanish

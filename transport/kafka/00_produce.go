@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/access/refusals"
 	"edged/internal/txn"
 	"edged/record"
 	"edged/rights"
@@ -347,6 +348,7 @@ func (p *produceOp) answerPartition(topic string, out *kmsg.ProduceResponseTopic
 		if errors.Is(r.Err, record.ErrInvalidRequest) { // of a batch, once its topic's settings are known
 			r.Err = fmt.Errorf("%w: %w", kerr.InvalidRecord, r.Err)
 		}
+		p.conn.countRefusal(p.clientID, refusals.OfBatch(topic, out.Partition, r.Err))
 		part := ""
 		if errors.Is(r.Err, errNotAdded) {
 			part = "transactional"

@@ -311,7 +311,7 @@ func (f *fetchOp) read(p *fetchPart, newest record.Batch, room int32, inline boo
 		}
 		if out = f.forClient(p, out); err == nil && !allKeys {
 			if err := permit.Batches(desk, who, rights.Read, f.nameOf(p), out); err != nil {
-				return nil, 0, err
+				return nil, 0, deniedKey(err, rights.Read, f.nameOf(p))
 			}
 		}
 		if f.version >= batchesInFetch || err != nil || len(out) == 0 {

@@ -65,7 +65,7 @@ func (c *conn) signedIn(q *call) error {
 	if !p.Knows(c.Who) {
 		if !p.Unknown {
 			c.s.cfg.Desk.Refused(c.Who, "sent a Kafka request without being signed in")
-			q.turnedAway(refusals.Password, "the client has not signed in, and this cluster has users")
+			q.countNoSignIn()
 		}
 		return protocolErrorf(BadSignIn, "%s of a client that has not signed in: this cluster has users", q.api.name)
 	}
@@ -76,7 +76,7 @@ func (q *call) saslHandshake(req *kmsg.SASLHandshakeRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
 	c := q.conn
 	if !c.s.cfg.Desk.Policy().Closed() {
-		q.turnedAway(refusals.Password, "the client asks for SASL, and this cluster has no users")
+		q.countNeedlessSignIn()
 		resp.ErrorCode = q.code(errNoSASL)
 		return resp
 	}
@@ -135,7 +135,6 @@ func (q *call) signInStep(in []byte) (answer []byte, done bool, err error) {
 		c.seated = false
 		c.closeRelays()                  // they carry the previous identity
 		if err := c.seat(); err != nil { // the connection ends with its next request, unless there is room by then
-			q.turnedAway(refusals.Limit, err.Error())
 			return nil, false, fmt.Errorf("%w: %v", kerr.IllegalSaslState, err)
 		}
 	}

@@ -7,6 +7,7 @@
 //	fetchwait.go                 waiting fetches, and answering inline
 //	autocreate.go                creating the topics that Metadata asks for
 //	guard.go, share.go           authorization, limits and quotas
+//	refusals.go, missing.go      the lines of `edgectl refusals`; guard_refusals.go has those of missing rights
 //	proxy*.go, relay.go          serving the whole cluster through one node
 //	sticky.go                    which node that is for a client
 //	detour.go, sendaway.go       sending clients to other nodes

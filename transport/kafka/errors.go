@@ -118,6 +118,7 @@ func (q *call) codeIn(part string, err error) int16 {
 		q.conn.s.cfg.Logger.Error("kafka: no client expects this error in this response, so another one is sent that clients retry; more of them are only counted", "answer", row, "err", err, "instead", e.Message)
 	}
 	m.failed(e.Message)
+	q.countMarked(err)
 	q.noteCoordinatorError(err)
 	if e.Retriable {
 		q.noteRetriableError(e)

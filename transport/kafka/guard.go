@@ -30,6 +30,7 @@ type access struct {
 
 	signedAs    atomic.Pointer[rights.Who] // Caller.Who, for other goroutines
 	member      atomic.Pointer[membership] // see speaksFor
+	lastAsked   atomic.Pointer[askedName]  // see noteAsked
 	altersUsers atomic.Bool                // the client has changed users, perhaps its own
 	freshKeys   map[uint64]time.Time       // when the client set which keys, by their marks; see isFreshKey
 }
@@ -40,12 +41,12 @@ func (c *conn) may(op rights.Operation, kind rights.Kind, name string) bool {
 }
 
 func (c *conn) onTopic(op rights.Operation, name string) error {
-	return c.s.cfg.Desk.OnTopic(c.Who, op, name)
+	return denied(c.s.cfg.Desk.OnTopic(c.Who, op, name), op, rights.Topic, name)
 }
 
 func (c *conn) onGroup(op rights.Operation, name string) error {
 	if err := c.s.cfg.Desk.OnGroup(c.Who, op, name); err != nil {
-		return fmt.Errorf("%w: %w", kerr.GroupAuthorizationFailed, err)
+		return denied(fmt.Errorf("%w: %w", kerr.GroupAuthorizationFailed, err), op, rights.Group, name)
 	}
 	return nil
 }
@@ -54,7 +55,8 @@ func (c *conn) onCluster(op rights.Operation) error {
 	if c.may(op, rights.Cluster, rights.ClusterName) {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", kerr.ClusterAuthorizationFailed, record.ErrForbidden)
+	err := fmt.Errorf("%w: %w", kerr.ClusterAuthorizationFailed, record.ErrForbidden)
+	return denied(err, op, rights.Cluster, rights.ClusterName)
 }
 
 // guard wraps a Broker and authorizes each call for one client. It embeds nothing, so a new method of Broker cannot
@@ -108,6 +110,7 @@ func (g guard) Produce(req ProduceRequest, done func(ProduceResult)) {
 	err := g.c.onTopic(rights.Write, req.Topic)
 	if err == nil {
 		err = permit.Batches(g.c.s.cfg.Desk, g.c.Who, rights.Write, req.Topic, req.Batch)
+		err = deniedKey(err, rights.Write, req.Topic)
 	}
 	if err != nil {
 		done(ProduceResult{BaseOffset: -1, LogStart: -1, AppendTime: record.NoTimestamp, Err: err})
@@ -146,12 +149,13 @@ func (g guard) ProducerID(ctx context.Context) (int64, error) {
 
 func (g guard) CreateTopic(ctx context.Context, req CreateTopic) (Topic, error) {
 	if err := g.c.s.cfg.Desk.OnNewTopic(g.c.Who, req.Name); err != nil {
-		return Topic{}, err
+		return Topic{}, denied(err, rights.Create, rights.Topic, req.Name)
 	}
 	if err := g.c.s.cfg.Desk.OnNewSettings(g.c.Who, req.Name, req.Configs); err != nil {
-		return Topic{}, err
+		return Topic{}, denied(err, rights.AlterConfigs, rights.Cluster, rights.ClusterName)
 	}
 	t, err := g.b.CreateTopic(ctx, req)
+	err = limited(err, rights.Topic, req.Name)
 	if req.ValidateOnly {
 		return t, err
 	}
@@ -175,7 +179,8 @@ func (g guard) AddPartitions(ctx context.Context, req AddPartitions) error {
 	if req.ValidateOnly {
 		return g.b.AddPartitions(ctx, req)
 	}
-	return g.c.changed(g.b.AddPartitions(ctx, req), "changed topic %q; %d partitions", req.Topic, req.Count)
+	err := limited(g.b.AddPartitions(ctx, req), rights.Topic, req.Topic)
+	return g.c.changed(err, "changed topic %q; %d partitions", req.Topic, req.Count)
 }
 
 func (g guard) AlterTopic(ctx context.Context, req AlterTopic) error {
@@ -183,7 +188,7 @@ func (g guard) AlterTopic(ctx context.Context, req AlterTopic) error {
 		return err
 	}
 	if err := g.c.s.cfg.Desk.OnSettings(g.c.Who, req.Topic, g.changedSettings(req)); err != nil {
-		return err
+		return denied(err, rights.AlterConfigs, rights.Cluster, rights.ClusterName)
 	}
 	if req.ValidateOnly {
 		return g.b.AlterTopic(ctx, req)
@@ -308,6 +313,7 @@ func (g groupGuard) JoinGroup(ctx context.Context, req JoinGroupRequest) JoinGro
 	if resp.Err == nil || errors.Is(resp.Err, record.ErrMemberIDRequired) {
 		g.c.remember(MemberIdentity{Group: req.Group, Member: resp.Member, Instance: req.Instance}, nil, nil)
 	}
+	resp.Err = limited(resp.Err, rights.Group, req.Group)
 	return resp
 }
 
@@ -361,7 +367,11 @@ func (g groupGuard) CommitOffsets(ctx context.Context, req CommitOffsetsRequest)
 		if err := g.onCommit(ctx, req); err != nil {
 			return nil, err
 		}
-		return g.g.CommitOffsets(g.counted(ctx), req)
+		errs, err := g.g.CommitOffsets(g.counted(ctx), req)
+		for i := range errs {
+			errs[i] = limited(errs[i], rights.Group, req.Group)
+		}
+		return errs, limited(err, rights.Group, req.Group)
 	})
 }
 

@@ -52,7 +52,7 @@ func (g consumerGuard) ConsumerHeartbeat(ctx context.Context, req reconcile.Requ
 	if !sent && req.Epoch > 0 && last.is(id) && last.policy != policy && policy.Closed() {
 		names = last.names // so that the subscription follows the rules, both ways
 	}
-	if req.Names = c.readable(names); sent && len(names) > 0 && len(req.Names) == 0 {
+	if req.Names = c.readable(req.ClientID, names); sent && len(names) > 0 && len(req.Names) == 0 {
 		return reconcile.Response{}, fmt.Errorf("%w: topic %.80q", kerr.TopicAuthorizationFailed, names[0])
 	}
 	if _, err := g.groups.onMember(ctx, id); err != nil {
@@ -75,7 +75,7 @@ func (g consumerGuard) ConsumerHeartbeat(ctx context.Context, req reconcile.Requ
 	} else if sent && last.is(id) {
 		c.remember(last.id, []string{}, nil) // the group may have either subscription
 	}
-	return resp, err
+	return resp, limited(err, rights.Group, req.Group)
 }
 
 // DescribeConsumers refuses a group with partitions of a topic that the client may not see, as Kafka does.

@@ -33,6 +33,10 @@ func (g groupGuard) topicsIfNeeded(op rights.Operation, group string) GroupTopic
 }
 
 func (s *Server) foreign(who rights.Who, op rights.Operation, group string) error {
+	return inUseByOthers(s.groupRefusal(who, op, group), who, op, rights.Resource{Kind: rights.Group, Name: group})
+}
+
+func (s *Server) groupRefusal(who rights.Who, op rights.Operation, group string) error {
 	return fmt.Errorf("%w: %w", kerr.GroupAuthorizationFailed, s.cfg.Desk.ForeignGroup(who, op, group))
 }
 
@@ -41,10 +45,14 @@ func (s *Server) mayEnter(who rights.Who, op rights.Operation, group string, use
 	maps.DeleteFunc(use.Members, func(id string, theirs []string) bool {
 		return s.speaksFor(who, MemberIdentity{Group: group, Member: id}, theirs)
 	})
-	if !s.cfg.Desk.Policy().MayEnter(who, use, topics) {
-		return s.foreign(who, op, group)
+	policy := s.cfg.Desk.Policy()
+	switch {
+	case policy.MayEnter(who, use, topics):
+		return nil
+	case !policy.MayReadAll(who, topics): // The cause is the client's own topic, which conn.readable has counted.
+		return s.groupRefusal(who, op, group)
 	}
-	return nil
+	return s.foreign(who, op, group)
 }
 
 // onMember returns why the client may not speak for a member. checked is false if there is no such member, or nothing to
@@ -107,7 +115,7 @@ func (g groupGuard) onJoin(ctx context.Context, req *JoinGroupRequest) error {
 		return nil
 	}
 	topics := groups.Subscribed(*req)
-	if some := g.c.readable(topics); len(some) > 0 && len(some) < len(topics) {
+	if some := g.c.readable(req.ClientID, topics); len(some) > 0 && len(some) < len(topics) {
 		protocols, err := subscribedOnlyTo(req.Protocols, some)
 		if err != nil {
 			return g.c.closeUnencodable("a member's subscription")

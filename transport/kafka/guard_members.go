@@ -67,9 +67,16 @@ func (s *Server) speaksFor(who rights.Who, id MemberIdentity, topics []string) b
 	})
 }
 
-// readable returns those topics of a subscription that the client may read, and records the others as refused.
-func (c *conn) readable(topics []string) []string {
-	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !c.may(rights.Read, rights.Topic, name) })
+// readable returns those topics of a subscription that the client may read, and records the others as refused. A member
+// that keeps some of its topics gets no error, so the refusals are counted here.
+func (c *conn) readable(client string, topics []string) []string {
+	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool {
+		if c.may(rights.Read, rights.Topic, name) {
+			return false
+		}
+		c.countDenial(client, rights.Read, rights.Resource{Kind: rights.Topic, Name: name})
+		return true
+	})
 }
 
 // subscribedOnlyTo returns the protocols of a classic consumer with only these topics, which are sorted. A subscription

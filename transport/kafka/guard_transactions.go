@@ -49,7 +49,7 @@ func (g transactionGuard) explain(id string, err error) error {
 	if slices.ContainsFunc(limits, func(e error) bool { return errors.Is(err, e) }) {
 		g.c.s.cfg.Desk.Limited(g.c.Who, fmt.Errorf("transactional id %.80q: %w", id, err))
 	}
-	return err
+	return limited(err, rights.Transaction, id)
 }
 
 // on returns the coordinators if the client may do something with a transactional id.
@@ -61,7 +61,8 @@ func (g transactionGuard) on(op rights.Operation, id string) (Transactions, erro
 		return nil, g.explain(id, err)
 	}
 	if err := g.c.s.cfg.Desk.OnTransaction(g.c.Who, op, id); err != nil {
-		return nil, fmt.Errorf("%w: %w", kerr.TransactionalIDAuthorizationFailed, err)
+		err = fmt.Errorf("%w: %w", kerr.TransactionalIDAuthorizationFailed, err)
+		return nil, denied(err, op, rights.Transaction, id)
 	}
 	return g.c.s.cfg.Transactions, nil
 }
@@ -81,7 +82,8 @@ func (g transactionGuard) toChange(ctx context.Context, id string) (Transactions
 	for _, p := range d.Partitions {
 		if !desk.Allows(g.c.Who, rights.Write, rights.Resource{Kind: rights.Topic, Name: p.Topic}) {
 			desk.Refused(g.c.Who, "may not use transactional id %.80q: its transaction writes other topics", id)
-			return nil, kerr.TransactionalIDAuthorizationFailed
+			on := rights.Resource{Kind: rights.Transaction, Name: id}
+			return nil, inUseByOthers(kerr.TransactionalIDAuthorizationFailed, g.c.Who, rights.Write, on)
 		}
 	}
 	return t, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/access/refusals"
 	"edged/internal/audit"
 	"edged/record"
 	"edged/rights"
@@ -21,19 +22,39 @@ import (
 // failed, or nil if it was not tried. Any goroutine may call reportMissing.
 func (q *call) reportMissing(name string, refusal error) {
 	cfg := &q.conn.s.cfg
-	if cfg.Desk.Record == nil || rights.IsReservedTopic(name) {
+	if rights.IsReservedTopic(name) {
 		return
 	}
 	// The client's own broker calls a topic unknown if the client may not see it.
 	if _, err := cfg.Broker.Topic(name); !errors.Is(err, record.ErrUnknownTopic) {
 		return
 	}
+	isMQTTLog := cfg.Desk.IsMQTTLog(name)
+	q.conn.countRefusal(q.clientID, missingTopic(name, refusal, isMQTTLog))
+	if cfg.Desk.Record == nil {
+		return
+	}
 	who := *q.conn.signedAs.Load()
 	who.Client = q.clientID
 	cfg.Desk.Record(audit.Entry{
 		Kind: audit.Missing, Who: who, Format: "asked for topic %.80q, which does not exist%s; %s",
-		Args: []any{name, whyNotCreated(refusal), adviceFor(name, cfg.Desk.IsMQTTLog(name))},
+		Args: []any{name, whyNotCreated(refusal), adviceFor(name, isMQTTLog)},
 	})
+}
+
+// missingTopic returns the cause that the refusals show for a topic that does not exist.
+func missingTopic(name string, refusal error, isMQTTLog bool) refusals.Cause {
+	advice := ""
+	switch {
+	case validTopicName(name) != nil:
+		advice = "A Kafka topic has only letters, digits, dots, underscores and hyphens. MQTT topics are the keys of a " +
+			"log topic, by default mqtt. Give the client a name from `edgectl topic list`."
+	case isMQTTLog:
+		advice = "MQTT creates this log topic for its first message, so publish a message."
+	case errors.Is(refusal, record.ErrLimit):
+		advice = "The cluster has no room for the topic. `edgectl status` names the limit."
+	}
+	return refusals.MissingTopic(name, whyNotCreated(refusal), advice)
 }
 
 // whyNotCreated words a refusal of auto-creation as a part of a sentence.

@@ -46,9 +46,58 @@ func (q *call) countFailedStep(err error) {
 
 // countMechanism counts a client whose SASL mechanism is not offered.
 func (q *call) countMechanism(mechanism string) {
+	cause := refusals.Cause{
+		Kind: refusals.Password, Reason: "the SASL mechanism is not offered; use SCRAM-SHA-512",
+		Advice: "Set sasl.mechanism=SCRAM-SHA-512 in the client. Java also needs ScramLoginModule in sasl.jaas.config.",
+	}
 	if mechanism == plainText {
-		q.turnedAway(refusals.TLS, "the mechanism PLAIN needs TLS; SCRAM-SHA-512 does not")
+		cause.Kind = refusals.TLS
+		cause.Reason = "the mechanism PLAIN needs TLS; SCRAM-SHA-512 does not"
+	}
+	q.countCause(cause)
+}
+
+// countNoSignIn counts a client that sends a request to a cluster with users, and has not signed in.
+func (q *call) countNoSignIn() {
+	protocol := "SASL_PLAINTEXT"
+	if q.conn.Private {
+		protocol = "SASL_SSL"
+	}
+	q.countCause(refusals.Cause{
+		Kind: refusals.Password, Reason: "the client has not signed in, and this cluster has users",
+		Advice: "Set security.protocol=" + protocol + " and sasl.mechanism=SCRAM-SHA-512 in the client, with a user " +
+			"and its password. `edgectl user list` shows the users.",
+	})
+}
+
+// countNeedlessSignIn counts a client that signs in to a cluster without users.
+func (q *call) countNeedlessSignIn() {
+	protocol := "PLAINTEXT"
+	if q.conn.Private {
+		protocol = "SSL"
+	}
+	q.countCause(refusals.Cause{
+		Kind: refusals.Password, Reason: "the client asks for SASL, and this cluster has no users",
+		Advice: "Set security.protocol=" + protocol + " in the client, or add the first user with `edgectl user add`.",
+	})
+}
+
+// countRefusal counts a refusal of a client that has passed the sign-in. It ignores the zero Cause. Any goroutine may
+// call countRefusal.
+func (c *conn) countRefusal(client string, cause refusals.Cause) {
+	if cause.Kind == "" {
 		return
 	}
-	q.turnedAway(refusals.Password, "the SASL mechanism is not offered; use SCRAM-SHA-512")
+	who := c.signedAs.Load()
+	r := cause.Of(who.Host, who.Name, client)
+	r.Protocol = refusals.Kafka
+	c.s.cfg.Desk.TurnedAway(r)
+}
+
+// countNoRoom counts a connection that ends at the limit of connections or of their memory. Such a connection may have
+// sent no client id yet.
+func (c *conn) countNoRoom(err error) {
+	if errors.Is(err, record.ErrLimit) {
+		c.countRefusal("", refusals.Cause{Kind: refusals.Limit, Reason: err.Error()})
+	}
 }

@@ -231,6 +231,7 @@ func (s *Server) serve(c *conn) {
 	c.fresh.since = c.txn.opened
 	if err := s.clients.Admit(c); err != nil {
 		s.metrics.refused.Add(1)
+		c.countNoRoom(err)
 		_ = c.nc.Close()
 		return
 	}

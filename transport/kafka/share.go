@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"edged/internal/access/refusals"
 	"edged/internal/fair"
 	"edged/login"
 	"edged/rights"
@@ -16,6 +17,8 @@ const (
 	allowance = 4 * requestCost
 	// longWait is the age from which an unanswered request counts as a long poll, which pins its memory.
 	longWait = time.Second
+	// longThrottle is the wait from which a quota gets a line among the refusals. Shorter waits are its daily work.
+	longThrottle = 5 * time.Second
 	// unmetered is how many bytes of a request or an answer do not count for a quota, unless they are records.
 	unmetered = 4 << 10
 )
@@ -40,7 +43,10 @@ func (c *conn) Pinned() int64 {
 }
 
 // Evict is for transport.Member. Kafka's protocol has no way to tell the client.
-func (c *conn) Evict(error) { c.Abort() }
+func (c *conn) Evict(cause error) {
+	c.countNoRoom(cause)
+	c.Abort()
+}
 
 // seat counts the connection for its user and address, once they are known. After an error the connection has to end.
 func (c *conn) seat() error {
@@ -50,6 +56,7 @@ func (c *conn) seat() error {
 	err := c.s.clients.Seat(c)
 	if c.seated = err == nil; err != nil {
 		c.s.metrics.refused.Add(1)
+		c.countNoRoom(err)
 	}
 	return err
 }
@@ -83,6 +90,9 @@ func (q *call) throttle(op rights.Operation, bytes int) int32 {
 	pause := c.s.cfg.Desk.Throttle(*c.signedAs.Load(), q.clientID, op, bytes)
 	if pause > 0 {
 		c.muted.Store(max(c.muted.Load(), int64(time.Since(c.opened)+pause)))
+	}
+	if pause >= longThrottle {
+		c.countRefusal(q.clientID, refusals.OverQuota(op.String()))
 	}
 	return int32(pause.Milliseconds())
 }

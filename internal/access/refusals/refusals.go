@@ -49,7 +49,7 @@ type Refusal struct {
 	// Reason is a clause that names the cause.
 	Reason string `json:"reason"`
 	// Advice says what to do. A Table replaces an empty advice by the usual advice for the kind.
-	// Commands stand in backticks. Only AdviseRule may put a text of the client here.
+	// Commands stand in backticks. A text of the client stands here only if it is plain; see AdviseRule.
 	Advice string `json:"advice"`
 }
 
@@ -110,6 +110,8 @@ func usualAdvice(protocol Protocol, kind Kind) string {
 		return "Check the client's power and network, or give the client a longer keep-alive."
 	case TakenOver:
 		return "Give each client an id of its own. A client that has only reconnected needs no change."
+	case UnknownTopic:
+		return "Correct the name in the client, or create the topic. `edgectl topic list` shows the topics."
 	case NotLeader:
 		return "The node has made the client connect again. If the count grows, restart the client, and check that " +
 			"it reaches each node at the address in `edgectl node list`. Reserve those addresses in the router."

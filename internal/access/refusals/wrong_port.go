@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// This file recognizes an MQTT client at the port of another protocol.
+// This file recognizes an MQTT or Kafka client at the port of another protocol.
 
-// WrongPort is the kind for a client that speaks MQTT to the port of another protocol.
+// WrongPort is the kind for a client that speaks MQTT or Kafka to the port of another protocol.
 const WrongPort Kind = "wrong_port"
 
 const (
@@ -44,6 +44,49 @@ func IsConnect(r io.Reader) bool {
 	}
 	name, err := in.Peek(len(protocolName))
 	return err == nil && (string(name) == protocolName || string(name) == oldProtocolName)
+}
+
+// A Kafka request begins with its length, its key, its version, a correlation id and the length of its client id.
+const (
+	kafkaLengthBytes = 4
+	kafkaKeyAt       = 4
+	kafkaVersionAt   = 6
+	kafkaIDLengthAt  = 12
+	kafkaHeaderBytes = 14
+	// maxFirstRequest bounds the length of a first request that is recognized, and maxKafkaVersion its version.
+	maxFirstRequest = 1<<16 - 1
+	maxKafkaVersion = 31
+	// A connection begins with one of these keys.
+	keyMetadata      = 3
+	keySASLHandshake = 17
+	keyAPIVersions   = 18
+)
+
+// MayBeKafka reports whether a Kafka client can begin with these bytes. A native client begins so too.
+func MayBeKafka(first [4]byte) bool {
+	length := binary.BigEndian.Uint32(first[:])
+	return length >= kafkaHeaderBytes-kafkaLengthBytes && length <= maxFirstRequest
+}
+
+// KafkaClient reports whether a connection begins with a Kafka request, and returns the start of its client id. peek
+// returns the first n bytes of the connection, or fewer if no more come. KafkaClient asks for no byte behind the client
+// id. The frame of a native client has a msgpack array where the key would be.
+func KafkaClient(peek func(n int) []byte) (id string, isKafka bool) {
+	head := peek(kafkaHeaderBytes)
+	if len(head) < kafkaHeaderBytes || !MayBeKafka([4]byte(head)) {
+		return "", false
+	}
+	key := binary.BigEndian.Uint16(head[kafkaKeyAt:])
+	isFirstKey := key == keyAPIVersions || key == keyMetadata || key == keySASLHandshake
+	room := int(binary.BigEndian.Uint32(head)) + kafkaLengthBytes - kafkaHeaderBytes
+	idLength := int(int16(binary.BigEndian.Uint16(head[kafkaIDLengthAt:])))
+	const noID = -1
+	fits := idLength >= noID && idLength <= room
+	if !isFirstKey || !fits || binary.BigEndian.Uint16(head[kafkaVersionAt:]) > maxKafkaVersion {
+		return "", false
+	}
+	shown := min(max(idLength, 0), maxNameBytes)
+	return string(peek(kafkaHeaderBytes + shown)[kafkaHeaderBytes:]), true
 }
 
 // IsMQTTUpgrade reports whether the headers of an HTTP request ask for MQTT over WebSocket.
