@@ -55,7 +55,11 @@ func (n *Node) secureKafka(ctx context.Context, first [4]byte, nc net.Conn) (net
 	switch {
 	case errors.Is(err, net.ErrClosed): // This node has closed the connection, to stop or to make room.
 	case err != nil:
-		countFailedTLS(n.ports.auth, refusals.Kafka, nc, err, adviseTLS(n.ports.trust.Keys(), n.deviceAuthorities()))
+		advice := adviseTLS(n.ports.trust.Keys(), n.deviceAuthorities())
+		if advice != "" {
+			advice = refusals.AdviseKafkaTLS(secure.IsTLS(first), n.ports.auth.Policy().Closed()) + " " + advice
+		}
+		countFailedTLS(n.ports.auth, refusals.Kafka, nc, err, advice)
 	case secure.IsTLS(first) && n.ports.trust.Keys() == nil: // The Kafka server will refuse these bytes.
 		const advice = "Set security.protocol=SASL_PLAINTEXT in the client, or PLAINTEXT if the cluster has no users. " +
 			"Or give the cluster TLS with `edgectl cert require tls`."

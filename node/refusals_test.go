@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"edged/internal/access/refusals"
+	"edged/node/config"
 	"edged/record"
 	"edged/rights"
 	"edged/transport/wire"
@@ -160,6 +161,29 @@ func TestRefusals_countTLSThatFailsOrIsMissing(t *testing.T) {
 			}
 		}
 		wantRefusals(t, n, "MQTT tls / 2: ", "Kafka tls / 1: the client speaks TLS, and this node does not")
+	})
+}
+
+func TestRefusals_nameTheSettingsOfTLSToAKafkaClient(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		own, _ := fleetKeys(t)
+		n := startClusterWith(t, 1, func(c *Config, o *Options) {
+			c.TLSCert, c.TLSKey, c.TLSCA = own.Cert, own.Key, own.CA
+			c.TLSRequire = config.RequireTLS
+			listen := o.Listen
+			o.Listen = func(addr string) (net.Listener, error) {
+				ln, err := listen(addr)
+				return distant{ln}, err
+			}
+		})[0]
+		request := kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.ApiVersionsRequest{}, 1)
+		sendUntilClosed(t, mustDial(t, n.Addrs().Kafka), string(request))
+		wantAdvice(t, n, "Set security.protocol=SSL in the client.")
+		if tls.Client(mustDial(t, n.Addrs().Kafka), &tls.Config{ServerName: "other.example"}).Handshake() == nil {
+			t.Fatal("the handshake has succeeded")
+		}
+		wantAdvice(t, n, "The file to trust goes into ssl.ca.location")
 	})
 }
 

@@ -42,41 +42,41 @@ func setting(name, value string) func(*attempt, *node) {
 
 func inGroup(a *attempt, _ *node) { a.group = a.topic }
 
-// kafkaMistakes come from the public issue trackers of Kafka's clients. NAME stands for the user and its topic.
+// kafkaMistakes come from reports on GitHub, of the same or of another client. NAME stands for the user and its topic.
 var kafkaMistakes = []mistake{
-	{
+	{ // See edenhill/kcat#347, dpkp/kafka-python#1431.
 		name: "the client has the port of another service", client: "kcat", before: []string{"acl allow NAME write NAME"},
 		commit: func(a *attempt, n *node) { a.address = n.mqtt }, remedy: `port \d+`,
 	},
-	{
+	{ // See confluentinc/librdkafka#2545 and #3711.
 		name: "the client has a password, and is not told to use SASL", client: "confluent",
 		before: []string{"acl allow NAME write NAME"}, commit: setting("security.protocol", "PLAINTEXT"),
 		remedy: `security.protocol=\w+ and sasl.mechanism=\S+`,
 	},
-	{
+	{ // See lectra-tech/kapoeira#13, birdayz/kaf#212.
 		name: "the mechanism PLAIN is copied from a cloud's example", client: "java",
 		before: []string{"acl allow NAME write NAME"}, commit: setting("sasl.mechanism", "PLAIN"),
 		remedy: `sasl.mechanism=\S+`,
 	},
-	{
+	{ // See confluentinc/confluent-kafka-python#1308, fluent/fluent-bit#5607.
 		name: "the client speaks TLS to a broker without TLS", client: "kcat",
 		before: []string{"acl allow NAME write NAME"}, commit: setting("security.protocol", "SASL_SSL"),
 		remedy: `security.protocol=SASL_\w+`,
 	},
-	{
+	{ // See confluentinc/ksql#8927, confluentinc/confluent-kafka-python#738.
 		name: "a new user writes before it has a rule", client: "java", commit: func(*attempt, *node) {},
 		remedy: "`edgectl acl allow \\w+ write [a-z0-9]+`",
 	},
-	{
+	{ // See JiRaska/open-bank-oss#1110.
 		name: "a consumer uses the user of a producer", client: "confluent",
 		before: []string{"acl allow NAME write NAME"}, commit: inGroup, remedy: "`edgectl acl allow \\w+ read \\w+`",
 	},
-	{
+	{ // See confluentinc/examples#175, confluentinc/confluent-kafka-python#250.
 		name: "a consumer takes a group that belongs to another user", client: "kcat",
 		before: []string{"acl allow NAME read NAME", "acl allow ann read group:NAME"}, commit: inGroup,
 		remedy: "`edgectl acl allow \\w+ read group:\\w+`",
 	},
-	{
+	{ // See confluentinc/confluent-kafka-python#1290.
 		name: "the size of messages is raised in the producer alone", client: "confluent",
 		before: []string{"acl allow NAME write NAME"}, remedy: "`edgectl topic alter .*`",
 		commit: func(a *attempt, _ *node) {
@@ -84,11 +84,11 @@ var kafkaMistakes = []mistake{
 			a.settings["message.max.bytes"] = "5000000"
 		},
 	},
-	{
+	{ // See confluentinc/confluent-kafka-python#1041, redpanda-data/redpanda#1256.
 		name: "the producer expects that its topic is created", client: "kcat", before: []string{"acl allow NAME write NAME*"},
 		commit: func(a *attempt, _ *node) { a.topic += "-new" }, remedy: "`edgectl topic create .*`",
 	},
-	{
+	{ // See Azure/azure-event-hubs-for-kafka#22 and #112, dpkp/kafka-python#908.
 		name: "the session timeout is raised for slow work", client: "java", before: []string{"acl allow NAME read NAME"},
 		remedy: `session.timeout.ms=\d+`,
 		commit: func(a *attempt, n *node) {
@@ -147,7 +147,9 @@ func (a attempt) command(ctx context.Context, t *testing.T) *exec.Cmd {
 		python := installClients(t, a.client)[a.client].argv[0]
 		line = []string{python, "-c", confluentAttempt, a.topic, fmt.Sprint(a.size), string(text)}
 	case "kcat":
-		installClients(t, a.client)
+		if _, err := exec.LookPath("kcat"); err != nil {
+			apt(t, "kcat")
+		}
 		line = []string{"kcat", "-b", a.address}
 		withSettings("-X")
 		if a.group == "" {
@@ -172,11 +174,11 @@ func (a attempt) command(ctx context.Context, t *testing.T) *exec.Cmd {
 // TestKafkaMistakes makes each mistake with a real client, follows the advice of its line, and sees the client work.
 func TestKafkaMistakes(t *testing.T) {
 	t.Parallel()
-	bin := t.TempDir()
-	if err := goBuild("../..", "-o", bin, "./cmd/edgectl"); err != nil {
+	edgectl, err := builtEdgectl()
+	if err != nil {
 		t.Fatal(err)
 	}
-	secret := filepath.Join(bin, "password")
+	secret := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(secret, []byte(password), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +189,7 @@ func TestKafkaMistakes(t *testing.T) {
 			}
 			// Each mistake has a node of its own, because a client that has not signed in is known by its address alone.
 			n := startNodes(t, 1, func(_ int, n *node) { n.mqtt = freePort(t, n.ip) }).nodes[0]
-			owner := siteOwner{t: t, line: []string{filepath.Join(bin, "edgectl"), "--node", n.addr.Native}}
+			owner := siteOwner{t: t, line: []string{edgectl, "--node", n.addr.Native}}
 			name := fmt.Sprint("app", i)
 			owner.types("topic create " + name)
 			owner.types("produce " + name)

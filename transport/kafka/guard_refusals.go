@@ -109,10 +109,10 @@ func (c *conn) missingRight(client string, op rights.Operation, on rights.Resour
 		cause.Advice = refusals.AdviseSomeTopicRule(user, onTopic.String())
 		if topic := c.s.lastAskedTopic(who, client); topic != "" {
 			cause.Reason += fmt.Sprintf("; the client has asked for topic %.80q", topic)
-			cause.Advice = c.adviseTopicRule(user, onTopic.String(), topic)
+			cause.Advice = c.adviseTopicRule(who, onTopic.String(), topic)
 		}
 	case on.Kind == rights.Topic:
-		cause.Advice = c.adviseTopicRule(user, ruleWord(op, on.Kind), on.Name)
+		cause.Advice = c.adviseTopicRule(who, ruleWord(op, on.Kind), on.Name)
 	case on.Kind == rights.Cluster:
 		cause.Advice = refusals.AdviseClusterRule(user)
 	default:
@@ -121,8 +121,21 @@ func (c *conn) missingRight(client string, op rights.Operation, on rights.Resour
 	return cause
 }
 
-func (c *conn) adviseTopicRule(user, what, topic string) string {
-	return refusals.AdviseTopicRule(user, what, topic, c.s.cfg.Desk.IsMQTTLog(topic))
+// adviseTopicRule is refusals.AdviseTopicRule without the rules that a deny rule would override.
+func (c *conn) adviseTopicRule(who rights.Who, what, topic string) string {
+	desk := c.s.cfg.Desk
+	on := rights.Resource{Kind: rights.Topic, Name: topic}
+	deniesRead := desk.Policy().Denies(who, rights.Read, on)
+	deniesWrite := desk.Policy().Denies(who, rights.Write, on)
+	switch {
+	case what == "" && deniesRead && deniesWrite, what == "read" && deniesRead, what == "write" && deniesWrite:
+		return refusals.DenyAdvice
+	case what == "" && deniesRead:
+		what = "write"
+	case what == "" && deniesWrite:
+		what = "read"
+	}
+	return refusals.AdviseTopicRule(ruleUser(who), what, topic, desk.IsMQTTLog(topic))
 }
 
 // ruleUser returns the name for which an allow rule would help the client, or "".
@@ -175,7 +188,7 @@ func deniedText(op rights.Operation, on rights.Resource) string {
 	case on.Kind == rights.Cluster:
 		return "change the cluster"
 	case op == rights.Describe && on.Kind == rights.Topic:
-		return fmt.Sprintf("write or read topic %.80q, so the client is told that the topic does not exist", on.Name)
+		return fmt.Sprintf("write or read topic %.80q, which the client may report as unknown", on.Name)
 	case op == rights.Describe:
 		return fmt.Sprintf("use %s %.80q", kindText(on.Kind), on.Name)
 	}

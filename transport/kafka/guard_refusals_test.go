@@ -55,6 +55,8 @@ func TestRefusals_nameTheRuleThatHelps(t *testing.T) {
 		{[]rights.Rule{reads}, requests{produce}, `not write topic "there"`, "`edgectl acl allow bob write there`"},
 		{[]rights.Rule{writes}, requests{fetch}, `not read topic "there"`, "`edgectl acl allow bob read there`"},
 		{[]rights.Rule{writes, denial}, requests{produce}, "because of a deny rule", "`edgectl acl remove`"},
+		{[]rights.Rule{denial}, requests{metadataAbout("there")}, `topic "there"`, "have it: `edgectl acl allow bob read"},
+		{[]rights.Rule{denial}, requests{metadataAbout("there"), &kmsg.InitProducerIDRequest{}}, "idempotent", "deny rule"},
 		{nil, requests{find}, `group "app", because the user may read no topic`, "bob read TOPIC`"},
 		{nil, requests{metadataAbout("there"), find}, `group "app"`, "`edgectl acl allow bob read there`"},
 		{nil, requests{metadataAbout("mqtt"), &kmsg.InitProducerIDRequest{}}, "idempotent", "opens every MQTT topic"},

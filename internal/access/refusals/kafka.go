@@ -73,6 +73,20 @@ func AdviseClusterRule(user string) string {
 	return fmt.Sprintf(advice, user)
 }
 
+// AdviseKafkaTLS names the settings of a client whose TLS has failed or is missing. AdviseTLS says what to trust.
+func AdviseKafkaTLS(speaksTLS, hasUsers bool) string {
+	const trust = "The file to trust goes into ssl.ca.location, or in Java into ssl.truststore.location with " +
+		"ssl.truststore.type=PEM."
+	switch {
+	case speaksTLS:
+		return trust
+	case hasUsers:
+		return "Set security.protocol=SASL_SSL in the client. " + trust
+	default:
+		return "Set security.protocol=SSL in the client. " + trust
+	}
+}
+
 // DenyAdvice is the advice for a client that a deny rule stops.
 const DenyAdvice = "No allow rule overrides a deny rule. `edgectl acl list` shows the rule, and `edgectl acl remove` " +
 	"removes it."
