@@ -69,7 +69,9 @@ var kafkaMistakes = []mistake{
 	},
 	{ // See JiRaska/open-bank-oss#1110.
 		name: "a consumer uses the user of a producer", client: "confluent",
-		before: []string{"acl allow NAME write NAME"}, commit: inGroup, remedy: "`edgectl acl allow \\w+ read \\w+`",
+		before: []string{"acl allow NAME write NAME"}, commit: inGroup,
+		// librdkafka names no topic before it has found its group, so the owner may have to replace the word TOPIC.
+		remedy: "`edgectl acl allow \\w+ read \\w+`",
 	},
 	{ // See confluentinc/examples#175, confluentinc/confluent-kafka-python#250.
 		name: "a consumer takes a group that belongs to another user", client: "kcat",
@@ -193,7 +195,7 @@ func TestKafkaMistakes(t *testing.T) {
 			name := fmt.Sprint("app", i)
 			owner.types("topic create " + name)
 			owner.types("produce " + name)
-			owner.types("user add ann --password-file " + secret)
+			owner.types("user add ann --yes --password-file " + secret)
 			owner.line = append(owner.line, "--user", "ann", "--password-file", secret)
 			owner.types("user add " + name + " --password-file " + secret)
 			for _, command := range m.before {
