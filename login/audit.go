@@ -49,6 +49,17 @@ func (d *Desk) Limited(who rights.Who, err error) {
 	}
 }
 
+// Unstored records that an outage has kept a client's message out of the log. The entry shows among those of the
+// limits, but does not count as a refusal at a limit. Unstored never blocks.
+func (d *Desk) Unstored(who rights.Who, err error) {
+	if d.Record == nil {
+		return
+	}
+	d.Record(audit.Entry{
+		Kind: audit.Limit, Who: who, Format: "met an outage: %v", Args: []any{err}, Err: err, IsOutage: true,
+	})
+}
+
 // signInFailed records a failed sign-in. An unknown name is left out, because it may be a password.
 func (d *Desk) signInFailed(from, name string, err error) {
 	if !d.isUser(name) {

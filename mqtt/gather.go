@@ -78,8 +78,7 @@ func (a *appender) finishLive(p *mqttsession.Publish, err error) {
 		srv.buffer.release(p.Writer.By.Holder(), p.Charged)
 	}
 	if err != nil {
-		srv.unlogged.Add(1)
-		srv.cfg.Desk.Limited(rights.Who{}, fmt.Errorf("QoS 0 messages are delivered, but missing in the log topic %s: %w", p.Topic, err))
+		srv.noteUnlogged(p.Topic, err)
 	}
 	if p.Retain {
 		srv.retainer.add(p)
@@ -91,6 +90,17 @@ func (a *appender) finishLive(p *mqttsession.Publish, err error) {
 		close(a.changed)
 		a.changed = nil
 	}
+}
+
+// noteUnlogged records why a live message is missing in its log topic.
+func (s *Server) noteUnlogged(topic string, cause error) {
+	s.unlogged.Add(1)
+	err := fmt.Errorf("QoS 0 messages are delivered, but missing in the log topic %s: %w", topic, cause)
+	if isRefusal(cause) || errors.Is(cause, record.ErrLimit) {
+		s.cfg.Desk.Limited(rights.Who{}, err)
+		return
+	}
+	s.cfg.Desk.Unstored(rights.Who{}, err)
 }
 
 // drain writes the live messages of a publisher, or with nil of all, and waits for that. It gives up in an outage.

@@ -76,7 +76,8 @@ func (c *conn) dropsLarge(p *mqttsession.Publish) bool {
 	}
 	err := srv.outage(p.TopicPartition)
 	if err != nil {
-		srv.cfg.Desk.Limited(c.identity.Who, fmt.Errorf("a large QoS 0 message to %.80q is dropped, because it cannot be stored now: %w", p.TopicName, err))
+		const dropped = "a large QoS 0 message to %.80q is dropped, because it cannot be stored now: %w"
+		srv.cfg.Desk.Unstored(c.identity.Who, fmt.Errorf(dropped, p.TopicName, err))
 	}
 	return err != nil
 }

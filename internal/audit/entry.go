@@ -30,6 +30,8 @@ type Entry struct {
 	Err    error // of a Limit: it names the limit and who fills it
 	// About has the topics that Format and Args name. It is nil if they may name anything.
 	About *subject.Set
+	// IsOutage is true for a Limit whose cause is an outage, which no higher limit would mend.
+	IsOutage bool
 }
 
 // subjects returns what the whole text of the entry names. A client id is often the name of a device.

@@ -88,6 +88,7 @@ type client struct{ user, host, limit string }
 type Counts struct {
 	All     int64
 	Omitted int64 // of All: those without an event of their own
+	Outages int64 // of All: those that an outage has caused
 }
 
 type problem struct {
@@ -120,6 +121,9 @@ func (t *Trail) Record(e Entry) {
 	}
 	s := t.kinds[e.Kind]
 	s.All++
+	if e.IsOutage {
+		s.Outages++
+	}
 	text := s.admit(e, now)
 	if text == "" {
 		s.Omitted, s.pending, s.last = s.Omitted+1, s.pending+1, e.Who

@@ -82,7 +82,10 @@ func (m *Metrics) registerAudit() {
 		all(audit.Change))
 	m.counter("edged_failed_sign_ins_total", "Sign-ins that failed.", all(audit.SignIn))
 	m.counter("edged_refusals_total", "Requests refused for lack of a right or a sign-in.", all(audit.Refusal))
-	m.counter("edged_limit_refusals_total", "Requests refused at a limit that clients share.", all(audit.Limit))
+	m.counter("edged_limit_refusals_total", "Requests refused at a limit that clients share.", func() float64 {
+		counts := m.src.Audit.Counts(audit.Limit)
+		return float64(counts.All - counts.Outages)
+	})
 	const omitted = "Changes, failed sign-ins, refusals and requests for missing topics without an event of their own."
 	m.counter("edged_audit_omitted_total", omitted, func() (sum float64) {
 		for _, kind := range audit.Kinds {

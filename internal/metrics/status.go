@@ -11,6 +11,8 @@ var (
 		"Partitions of the cluster without a leader, as in this node's status.", nil, nil)
 	underReplicatedDesc = prometheus.NewDesc("edged_cluster_under_replicated_partitions",
 		"Partitions of the cluster with too few replicas in sync, as in this node's status.", nil, nil)
+	peersAwayDesc = prometheus.NewDesc("edged_peers_away",
+		"Other members of the cluster that are not connected. A removed node is no member.", nil, nil)
 )
 
 // statusCollector reports the counts of edgectl status. Every node counts the whole cluster from its own view, so a
@@ -22,13 +24,18 @@ type statusCollector struct {
 func (statusCollector) Describe(out chan<- *prometheus.Desc) {
 	out <- leaderlessDesc
 	out <- underReplicatedDesc
+	out <- peersAwayDesc
 }
 
 func (c statusCollector) Collect(out chan<- prometheus.Metric) {
 	status, err := c.status()
-	if err != nil { // The node does not know its cluster, and 0 would claim that all partitions are well.
+	if err != nil {
+		// The node does not know its cluster, and 0 would claim that all partitions are well. The gauge of the peers
+		// stays, because the alert rules take a node without that gauge for a node of 0.10.
+		out <- prometheus.MustNewConstMetric(peersAwayDesc, prometheus.GaugeValue, 0)
 		return
 	}
+	out <- prometheus.MustNewConstMetric(peersAwayDesc, prometheus.GaugeValue, float64(status.Nodes-status.NodesAlive))
 	out <- prometheus.MustNewConstMetric(leaderlessDesc, prometheus.GaugeValue, float64(status.Leaderless))
 	out <- prometheus.MustNewConstMetric(underReplicatedDesc, prometheus.GaugeValue, float64(status.UnderReplicated))
 }
