@@ -179,7 +179,8 @@ apidiff: go-ready $(apidiff) ## check that programs written for the releases sti
 
 .PHONY: docs
 docs: ## write the manual pages that are made from the code
-	go test ./cmd/edged ./internal/edgectl ./internal/base/finding ./internal/base/limits -count=1 -run TestManual -update
+	go test ./cmd/edged ./internal/edgectl ./internal/base/finding ./internal/base/limits ./deploy/prometheus \
+		-count=1 -run TestManual -update
 
 .PHONY: ci
 ci: ## run all that a change has to pass; as root it installs what it needs, and tests more

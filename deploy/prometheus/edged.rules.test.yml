@@ -135,16 +135,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="EdgedTaskStalled",kind="retention",severity="warning"}', value: 1}
           - {labels: '{alertname="EdgedTaskStalled",kind="upstream",severity="warning"}', value: 1}
-  - name: five occasions of lost leaders fire, and four do not
+  - name: five occasions of lost leaders in an hour fire, and four do not
     interval: 1m
     input_series:
-      - {series: 'edged_leader_loss_occasions_total{instance="four"}', values: 0x20 1 2 3 4x20}
-      - {series: 'edged_crash_timestamp_seconds{instance="four"}', values: 0x44}
-      - {series: 'edged_leader_loss_occasions_total{instance="five"}', values: 0x20 1 1 1 2 2 2 3 3 3 4 4 4 5x10}
-      - {series: 'edged_crash_timestamp_seconds{instance="five"}', values: 0x44}
+      - {series: 'edged_leader_loss_occasions_total{instance="four"}', values: 0x20 1 2 3 4x80}
+      - {series: 'edged_crash_timestamp_seconds{instance="four"}', values: 0x104}
+      - {series: 'edged_leader_loss_occasions_total{instance="five"}', values: 0x20 1x13 2x13 3x13 4x13 5x27}
+      - {series: 'edged_crash_timestamp_seconds{instance="five"}', values: 0x104}
+      - {series: 'edged_leader_loss_occasions_total{instance="slower"}', values: 0x20 1x15 2x15 3x15 4x15 5x19}
+      - {series: 'edged_crash_timestamp_seconds{instance="slower"}', values: 0x104}
     promql_expr_test:
-      - expr: 'count by (alertname, instance) (count_over_time(ALERTS[1h]))'
-        eval_time: 40m
+      - expr: 'count by (alertname, instance) (count_over_time(ALERTS[2h]))'
+        eval_time: 100m
         exp_samples:
           - {labels: '{alertname="EdgedLeadersMove",instance="five"}', value: 1}
   - name: elections without a lost leader raise nothing
@@ -245,3 +247,77 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS)', eval_time: 0m, exp_samples: []}
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 1m, exp_samples: [{value: 1}]}
+  - name: the crashes of a node that no scrape saw away blame no network, and hide nothing at another site
+    interval: 1m
+    input_series:
+      - {series: 'edged_campaigns_total{site="farm",instance="pi1"}', values: 0+1x100}
+      - {series: 'edged_leaders_lost_total{site="farm",instance="pi1"}', values: 0+1x100}
+      - {series: 'edged_replicas{site="farm",instance="pi1"}', values: 3x100}
+      - {series: 'edged_peers_up{site="farm",instance="pi1"}', values: 2x100}
+      - {series: 'edged_crash_timestamp_seconds{site="farm",instance="pi2"}', values: 0x8 500x40 3000x50}
+      - {series: 'edged_crash_timestamp_seconds{site="farm",instance="pi3"}', values: 0x8 500x91}
+      - {series: 'edged_campaigns_total{site="shop",instance="pi4"}', values: 0+1x100}
+      - {series: 'edged_leaders_lost_total{site="shop",instance="pi4"}', values: 0+1x100}
+      - {series: 'edged_replicas{site="shop",instance="pi4"}', values: 3x100}
+      - {series: 'edged_peers_up{site="shop",instance="pi4"}', values: 2x100}
+      - {series: 'edged_crash_timestamp_seconds{site="shop",instance="pi4"}', values: 500x100}
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[2h]))'
+        eval_time: 100m
+        exp_samples:
+          - {labels: '{alertname="EdgedNeedlessElections",instance="pi4"}', value: 1}
+  - name: partitions without a leader have the count of the status, and internal partitions fire too
+    interval: 1m
+    input_series:
+      - {series: 'edged_leaderless{instance="pi1"}', values: 17x5}
+      - {series: 'edged_cluster_leaderless_partitions{instance="pi1"}', values: 8x5}
+      - {series: 'edged_leaderless{instance="pi2"}', values: 9x5}
+      - {series: 'edged_cluster_leaderless_partitions{instance="pi2"}', values: 0x5}
+    alert_rule_test:
+      - alertname: EdgedPartitionWithoutLeader
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {instance: pi1, severity: critical}
+            exp_annotations:
+              summary: "pi1 sees 8 partitions that take no records: too many of their nodes are away, or an election does not end"
+              condition: &condition "Some partitions have had no leader for 1 minute, so clients can neither write to them nor read from them. The alert's value is their number, as `edgectl status` shows it. That number leaves out edged's internal partitions, so it is 0 if only those lack a leader."
+              description: &description "Run `edgectl status`, and start the nodes that it shows as away. If a majority of the nodes is gone for good, run `edgectl node recover --dry-run`, which shows how the remaining nodes could continue."
+          - exp_labels: {instance: pi2, severity: critical}
+            exp_annotations:
+              summary: "pi2 sees internal partitions that take no records: too many of their nodes are away, or an election does not end"
+              condition: *condition
+              description: *description
+  - name: a peer is away until its return or its removal, and a node of 0.10 still reports a lost peer
+    interval: 1m
+    input_series:
+      - {series: 'edged_peers_up{instance="removed"}', values: 2x9 1x90}
+      - {series: 'edged_peers_away{instance="removed"}', values: 0x9 1x2 0x87}
+      - {series: 'edged_peers_up{instance="lost"}', values: 2x9 1x90}
+      - {series: 'edged_peers_away{instance="lost"}', values: 0x9 1x90}
+      - {series: 'edged_peers_up{instance="0.10"}', values: 2x9 1x90}
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[2h]))'
+        eval_time: 100m
+        exp_samples:
+          - {labels: '{alertname="EdgedPeerAway",instance="lost"}', value: 1}
+          - {labels: '{alertname="EdgedPeerAway",instance="0.10"}', value: 1}
+      - expr: 'count by (instance) (ALERTS{alertstate="firing"})'
+        eval_time: 100m
+        exp_samples:
+          - {labels: '{instance="lost"}', value: 1}
+  - name: the unstored messages of a node of 0.10 are no limit, and those of a newer node hide no limit
+    interval: 1m
+    input_series:
+      - {series: 'edged_limit_refusals_total{instance="0.10 in an outage"}', values: 0x15 50x5}
+      - {series: 'edged_mqtt_unlogged_total{instance="0.10 in an outage"}', values: 0x15 50x5}
+      - {series: 'edged_limit_refusals_total{instance="0.10 at a limit"}', values: 0x15 1x5}
+      - {series: 'edged_mqtt_unlogged_total{instance="0.10 at a limit"}', values: 0x21}
+      - {series: 'edged_limit_refusals_total{instance="both"}', values: 0x15 1x5}
+      - {series: 'edged_mqtt_unlogged_total{instance="both"}', values: 0x15 50x5}
+      - {series: 'edged_peers_away{instance="both"}', values: 0x21}
+    promql_expr_test:
+      - expr: 'count by (instance) (ALERTS{alertname="EdgedLimitReached"})'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{instance="0.10 at a limit"}', value: 1}
+          - {labels: '{instance="both"}', value: 1}

@@ -2,10 +2,12 @@
 package prometheus
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,10 +16,12 @@ import (
 )
 
 var (
-	rule     = regexp.MustCompile(`(?s)- alert: (\w+)\n +expr: (.+?)\n +(?:for|labels):`)
-	metric   = regexp.MustCompile(`\bedged_[a-z_]+`)
-	row      = regexp.MustCompile("(?m)^\\| `(edged_[a-z_]+)` \\|.*\\|(.*)\\|$")
-	alarming = regexp.MustCompile(`(?i)\b(alerts?|alarming|attention|watch|above 0|rises|grows|lost|missing|dropped|twice)\b`)
+	rule = regexp.MustCompile(`- alert: (\w+)\n +expr: (.+(?:\n {10}.+)*)\n(?: +for: (\w+)\n)?` +
+		` +labels: \{severity: (\w+).*\n +annotations:\n +summary: .+\n +condition: "(.+)"\n +description: "(.+)"\n`)
+	alertName = regexp.MustCompile(`\bEdged[A-Z]\w+`)
+	metric    = regexp.MustCompile(`\bedged_[a-z_]+`)
+	row       = regexp.MustCompile("(?m)^\\| `(edged_[a-z_]+)` \\|.*\\|(.*)\\|$")
+	alarming  = regexp.MustCompile(`(?i)\b(alerts?|alarming|attention|watch|above 0|rises|grows|lost|missing|dropped|twice)\b`)
 )
 
 func read(t *testing.T, file string) string {
@@ -29,35 +33,64 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
-// rules returns the metric that each alert is about: the first of its expression.
-func rules(t *testing.T) map[string]string {
+// alertRule is a rule of edged.rules.yml. The field wait has the rule's "for", or is empty.
+type alertRule struct{ name, expr, wait, severity, condition, advice string }
+
+// readRules returns the rules in the order of their file. Two rules may have the same name.
+func readRules(t *testing.T) (all []alertRule) {
 	t.Helper()
-	text, about := read(t, "edged.rules.yml"), map[string]string{}
-	all := rule.FindAllStringSubmatch(text, -1)
-	for _, m := range all {
-		about[m[1]] = metric.FindString(m[2])
+	text := read(t, "edged.rules.yml")
+	for _, m := range rule.FindAllStringSubmatch(text, -1) {
+		all = append(all, alertRule{name: m[1], expr: m[2], wait: m[3], severity: m[4], condition: m[5], advice: m[6]})
 	}
 	if n := strings.Count(text, "- alert:"); n == 0 || n != len(all) {
-		t.Fatalf("%d of %d rules were read; each needs expr in the line after its name", len(all), n)
+		t.Fatalf("%d of %d rules were read; each needs expr, labels, summary, condition and description, in that order",
+			len(all), n)
 	}
-	return about
+	return all
+}
+
+// rules returns the metrics that each alert reads. The alert is about the first of them.
+func rules(t *testing.T) map[string][]string {
+	t.Helper()
+	reads := map[string][]string{}
+	for _, r := range readRules(t) {
+		reads[r.name] = metric.FindAllString(r.expr, -1)
+	}
+	return reads
+}
+
+// linkedAlerts returns the alerts to which the table of metrics links from each metric.
+func linkedAlerts(t *testing.T) map[string][]string {
+	t.Helper()
+	linked := map[string][]string{}
+	for _, m := range row.FindAllStringSubmatch(read(t, "../../docs/reference/metrics.md"), -1) {
+		name, cell := m[1], strings.TrimSpace(m[2])
+		linked[name] = alertName.FindAllString(cell, -1)
+		var links []string
+		for _, alert := range linked[name] {
+			links = append(links, fmt.Sprintf("[%s](alerts.md#%s)", alert, strings.ToLower(alert)))
+		}
+		if want := strings.Join(links, ", "); cell != want {
+			t.Errorf("docs/reference/metrics.md has %q as the alerts of %s, want only the links %q", cell, name, want)
+		}
+	}
+	return linked
 }
 
 func TestRules_areThoseOfTheManual(t *testing.T) {
-	hasRule, inTable := map[string]bool{}, map[string]bool{}
-	for _, m := range row.FindAllStringSubmatch(read(t, "../../docs/reference/metrics.md"), -1) {
-		inTable[m[1]] = strings.TrimSpace(m[2]) != ""
-	}
-	for alert, name := range rules(t) {
-		hasRule[name] = true
-		isAboutScrapes := alert == "EdgedDown" || alert == "EdgedSiteDown"
-		if !inTable[name] && !isAboutScrapes {
-			t.Errorf("docs/reference/metrics.md does not say when %s fires for %q", alert, name)
+	reads, linked := rules(t), linkedAlerts(t)
+	for alert, metrics := range reads {
+		isAboutScrapes := len(metrics) == 0
+		if !isAboutScrapes && !slices.Contains(linked[metrics[0]], alert) {
+			t.Errorf("docs/reference/metrics.md does not link from %s to %s", metrics[0], alert)
 		}
 	}
-	for name, alerts := range inTable {
-		if alerts && !hasRule[name] {
-			t.Errorf("docs/reference/metrics.md promises an alert for %s, and there is no rule", name)
+	for name, alerts := range linked {
+		for _, alert := range alerts {
+			if !slices.Contains(reads[alert], name) {
+				t.Errorf("docs/reference/metrics.md links from %s to %s, and no such rule reads it", name, alert)
+			}
 		}
 	}
 	pages, err := filepath.Glob("../../docs/*.md")
@@ -75,7 +108,7 @@ func TestRules_areThoseOfTheManual(t *testing.T) {
 				continue
 			}
 			for _, name := range metric.FindAllString(line, -1) {
-				if _, isMetric := inTable[name]; isMetric && !hasRule[name] {
+				if alerts, isMetric := linked[name]; isMetric && len(alerts) == 0 {
 					t.Errorf("%s warns of %s, and there is no rule", page, name)
 				}
 			}

@@ -36,6 +36,7 @@ var alertCases = []alertCase{
 	{name: "crashes of one node", play: crashes(2, 2, 2, 2, 2)},
 	{name: "crashes in turn", play: crashes(0, 0, 1, 1, 2)},
 	{name: "crashes of all nodes", play: (*watchedSite).crashAll},
+	{name: "removal of a dead node", play: (*watchedSite).removeDeadNode},
 	{name: "flapping link", play: (*watchedSite).flapLink},
 	{name: "filling card", play: (*watchedSite).fillCard},
 	{name: "dead replica, then dead site", play: (*watchedSite).loseNodes},
@@ -145,6 +146,7 @@ func crashes(victims ...int) func(*watchedSite) {
 			}
 		}
 		s.awaitSeries(1, `count(ALERTS{alertname="EdgedLeadersMove", alertstate="firing"})`)
+		s.awaitSeries(0, `ALERTS{alertname="EdgedNeedlessElections"}`)
 	}
 }
 
@@ -159,6 +161,14 @@ func (s *watchedSite) crashAll() {
 		s.bringBack(s.c.nodes[2])
 	}
 	s.awaitSeries(3, `ALERTS{alertname="EdgedLeadersMove", alertstate="firing"}`)
+}
+
+func (s *watchedSite) removeDeadNode() {
+	const peerAway = `ALERTS{alertname="EdgedPeerAway"}`
+	s.c.nodes[2].kill()
+	s.awaitSeries(2, peerAway)
+	s.do("node remove n3 --yes")
+	s.awaitSeries(0, peerAway)
 }
 
 // awaitFinding waits until the pager and the status report a finding. The pager blames no other node.
