@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not answered for 5 minutes"
           condition: "Prometheus has not been able to read the metrics of a node for 5 minutes."
-          description: "Check the node's power and network, and run `systemctl status edged` on it. If `edgectl status` shows the node as alive, check that Prometheus can reach its `http-addr`."
+          description: "Check the node's power and network, and run `systemctl status edged` on it. If `edgectl status` shows the node as alive, check that Prometheus can reach its `http-addr`. If you have removed the node, remove its target from Prometheus too."
       - alert: EdgedSiteDown
         expr: max without (instance) (up{job="edged"}) == 0
         for: 5m
