@@ -1,7 +1,6 @@
 // Who was turned away, where the nodes listen, who is connected by MQTT, and which sessions are away.
-import {$, count, make, number, setChildren, setText, when, wrap} from "./text.js";
+import {$, count, make, number, setChildren, setText, when, withCode, wrap} from "./text.js";
 import {Poll, link, withTimeout} from "./address.js";
-import {withCode} from "./advice.js";
 
 const pause = 3000, typingPause = 250, firstRefusals = 3;
 const field = $("find-client"), search = () => field.value.trim();

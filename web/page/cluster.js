@@ -1,8 +1,7 @@
 // The cluster's nodes, lock, topics, groups and events.
-import {$, bytes, count, duration, lagOf, make, moreGroups, number, retention, row, setChildren, setItems, setText, when,
-  wrap} from "./text.js";
+import {$, bytes, count, duration, explained, lagOf, make, moreGroups, number, retention, row, setChildren, setItems,
+  setText, when, withCode, wrap} from "./text.js";
 import {topicLink} from "./address.js";
-import {explained, withCode} from "./advice.js";
 import {nameOf} from "./replicas.js";
 
 const most = 20, mostNodes = 12;

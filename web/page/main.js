@@ -1,7 +1,6 @@
 // The sentence at the top, the choice of the view, and the timer that refreshes it.
-import {$, clock, count, setChildren, setText, unmarked, wrap} from "./text.js";
+import {$, clock, count, explained, setChildren, setText, split, unmarked, withCode, wrap} from "./text.js";
 import {address} from "./address.js";
-import {explained, split, withCode} from "./advice.js";
 import {showCluster, showTopicNames} from "./cluster.js";
 import {refreshClients, showClients} from "./clients.js";
 import {leaders} from "./leaders.js";

@@ -1,4 +1,4 @@
-// What the map and the timeline share: the state of a replica, its symbol, and the colour of a node.
+// What the views of leaders and topics share: the state of a replica, its symbol, and the colour of a node.
 import {make} from "./text.js";
 
 export const states = ["leader", "in sync", "behind", "away"];

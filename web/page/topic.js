@@ -1,8 +1,7 @@
 // The view of one topic: what it keeps, its partitions, and the lag of its groups. records.js adds its records.
-import {$, bytes, count, lagOf, make, moreGroups, number, retention, row, setChildren, setItems, setText,
+import {$, bytes, count, lagOf, make, moreGroups, number, retention, row, setChildren, setItems, setText, withCode,
   wrap} from "./text.js";
 import {Poll, get, link, topicLink, withTimeout} from "./address.js";
-import {withCode} from "./advice.js";
 import {colourOf, hasLeader, nameOf, stateOf, symbol, trouble} from "./replicas.js";
 import {records, showRecords} from "./records.js";
 
