@@ -2,6 +2,7 @@ package node
 
 import (
 	"edged/internal/access/certs"
+	"edged/internal/access/kafkaclients"
 	"edged/internal/access/lock"
 	"edged/internal/access/pairing"
 	"edged/internal/access/refusals"
@@ -43,6 +44,7 @@ func (b nativeBroker) AdminHandlers() []admin.Handler {
 		lag.CommitAgeHandler(b.n.serve.CommitAge),
 		lag.RankHandler(b.n.serve.GroupActivities),
 		roster.List.HandleFrom(b.n.answerClients),
+		kafkaclients.List.HandleFrom(b.n.listKafkaClients),
 		userbatch.Add.HandleFrom(b.n.users.AddBatch),
 		nearest.List.Handle(b.n.reach.guide().List),
 		nearest.Check.Handle(b.n.reach.checkAddresses),

@@ -78,6 +78,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callSuccessor.Report(n.reach.isSuccessor),
 		callOutrank.Report(n.reach.handleOutrank),
 		callRoster.Report(n.ownRoster),
+		callKafkaClients.Report(n.ownKafkaClients),
 
 		callTransfer.Handle(n.serve.Transfer),
 		callForward.Handle(n.serve.SwapForwardedHere),

@@ -41,6 +41,7 @@
 //	                    outlast.go (which failures the site outlasts), losses_groups.go (abandoned groups)
 //	native requests     broker.go, admin.go, names.go (hides topics), transact.go (transactions)
 //	MQTT's requests     mqtt_admin.go, mqtt_roster.go (clients), mqtt_queue_copies.go, mqtt_elsewhere.go (moved keys)
+//	Kafka's clients     kafka_clients.go
 //	history             keys.go (last values), keyindex.go, summaries.go, truetime.go
 //	limits              memory.go, large.go (the size of a message), http_conns.go, refusals.go (who was turned away),
 //	                    limits.go (how full the site is),

@@ -39,7 +39,7 @@ func (n *Node) listClients(ctx context.Context, client admin.Reader, req roster.
 	nodes := make([]roster.Node, len(members))
 	reports := make([]roster.Report, len(members))
 	ask := func(ctx context.Context, member *metadata.Node) (roster.Report, error) {
-		return n.rosterOf(ctx, member, q)
+		return askForClients(ctx, n, member, callRoster, n.ownRoster, q)
 	}
 	for i, answer := range fanout.Ask(ctx, rosterTimeout, members, ask) {
 		nodes[i], reports[i] = n.rosterEntry(answer.Node, answer.Value, answer.Err)
@@ -68,7 +68,7 @@ func (n *Node) addAwaySessions(listing *roster.Listing, q roster.Query) {
 	}
 }
 
-// rosterEntry completes the results of rosterOf for the listing. The report is empty if the member is missing.
+// rosterEntry completes the results of a member for the listing. The report is empty if the member is missing.
 func (n *Node) rosterEntry(member *metadata.Node, report roster.Report, cause error) (roster.Node, roster.Report) {
 	name := n.view.NodeText(member.ID)
 	node := roster.Node{ID: member.ID, Name: name, Listeners: []string{}}
@@ -89,25 +89,28 @@ func (n *Node) rosterEntry(member *metadata.Node, report roster.Report, cause er
 	return node, report
 }
 
-// rosterOf returns the report of a member. The text of an error is the predicate of a sentence about the member.
-func (n *Node) rosterOf(ctx context.Context, member *metadata.Node, q roster.Query) (roster.Report, error) {
+// askForClients returns a member's report of its clients, which own gives for this node. The text of an error is the
+// predicate of a sentence about the member.
+func askForClients[Q, R any](
+	ctx context.Context, n *Node, member *metadata.Node, call rpc.Call[Q, R], own func(Q) R, q Q,
+) (none R, _ error) {
 	id := member.ID
 	switch {
 	case member.Witness:
-		return roster.Report{}, nil
+		return none, nil
 	case id == n.view.Self():
-		return n.ownRoster(q), nil
+		return own(q), nil
 	case !n.view.Up()[id]:
-		return roster.Report{}, errors.New("is away")
+		return none, errors.New("is away")
 	case n.cfg.IsWitness():
-		return roster.Report{}, errors.New("does not answer a witness")
+		return none, errors.New("does not answer a witness")
 	}
-	report, err := callRoster.Send(ctx, n.peers, id, q)
+	report, err := call.Send(ctx, n.peers, id, q)
 	switch {
 	case errors.Is(err, record.ErrUnsupported):
-		return report, errors.New("runs an older release")
+		return none, errors.New("runs an older release")
 	case err != nil:
-		return report, errors.New("does not answer")
+		return none, errors.New("does not answer")
 	}
 	return report, nil
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"crypto/x509"
+	"edged/internal/access/kafkaclients"
 	"edged/internal/access/pairing"
 	"edged/internal/cloud/uplink"
 	"edged/internal/cluster/split"
@@ -36,26 +37,27 @@ import (
 
 // ports is where clients and other nodes come in, and the servers of the protocols. MQTT has mqttFront.
 type ports struct {
-	native      net.Listener
-	http        net.Listener
-	kafka       []*kafkaListener  // the default one first
-	accept      *transport.Server // of the native port
-	wire        *wire.Server
-	kafkaServer *kafka.Server
-	web         *web.Server
-	httpAccept  *transport.Server // nil before Run
-	httpConns   *httpConns
-	httpServer  *http.Server // nil before Run
-	mqttQueues  atomic.Pointer[mqttQueues]
-	router      *anywhere.Cluster // reaches every partition, on any node
-	lastValues  *keys.Last
-	devices     *devices.Watcher
-	forwarder   *serve.Elsewhere // the same for Kafka clients
-	trust       *trust.Trust
-	auth        *login.Desk
-	local       net.Listener // nil where there is none, like localAccept
-	localAccept *transport.Server
-	rechecker   rechecker
+	native       net.Listener
+	http         net.Listener
+	kafka        []*kafkaListener  // the default one first
+	accept       *transport.Server // of the native port
+	wire         *wire.Server
+	kafkaServer  *kafka.Server
+	kafkaClients kafkaclients.Table
+	web          *web.Server
+	httpAccept   *transport.Server // nil before Run
+	httpConns    *httpConns
+	httpServer   *http.Server // nil before Run
+	mqttQueues   atomic.Pointer[mqttQueues]
+	router       *anywhere.Cluster // reaches every partition, on any node
+	lastValues   *keys.Last
+	devices      *devices.Watcher
+	forwarder    *serve.Elsewhere // the same for Kafka clients
+	trust        *trust.Trust
+	auth         *login.Desk
+	local        net.Listener // nil where there is none, like localAccept
+	localAccept  *transport.Server
+	rechecker    rechecker
 }
 
 // openPorts opens the listeners, and the servers behind them. They accept nothing before Run.
@@ -203,7 +205,7 @@ func (n *Node) openKafka() error {
 	}
 	n.ports.kafkaServer = kafka.NewServer(n.memory.kafka(kafka.Config{
 		Broker: n.serve.Kafka(), Groups: n.serve.KafkaGroups(), Transactions: n.serve.KafkaTransactions(), Elsewhere: n.ports.forwarder, LargestBatch: n.largestBatch,
-		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log,
+		AutoCreate: n.cfg.KafkaAutoCreate > 0, Logger: n.log, Clients: &n.ports.kafkaClients,
 		Enabled: func(f record.Feature) bool { return n.view.Picture().Enabled(f) }, Desk: n.ports.auth,
 		Caller: n.ports.trust.Caller, Flush: n.mqtt.flush, Awaited: n.features.Awaited, Keeps: n.reach.keepsKafkaClient,
 		DiskDelay: n.diskDelay, Connected: n.connectedNodes, NodeText: n.view.NodeText,

@@ -15,11 +15,12 @@ import (
 
 // parameters are those that each route knows. A route that is not listed has none.
 var parameters = map[string][]string{
-	"GET /api/clients":     {"search", "limit", "after"},
-	"GET /devices":         {"search"},
-	"PATCH /devices":       {"id"},
-	"DELETE /devices":      {"id"},
-	"POST /topics/{topic}": {"key", "partition", "lines"},
+	"GET /api/clients":       {"search", "limit", "after"},
+	"GET /api/kafka-clients": {"search", "topic"},
+	"GET /devices":           {"search"},
+	"PATCH /devices":         {"id"},
+	"DELETE /devices":        {"id"},
+	"POST /topics/{topic}":   {"key", "partition", "lines"},
 	"GET /topics/{topic}/records": {
 		"key", "from", "to", "last", "late", "tz", "count", "wait", "partition", "format", "group", "ack", "decimal",
 		"contains",

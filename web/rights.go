@@ -32,6 +32,7 @@ func (s *Server) routes() []route {
 		{"GET /api/cluster", rights.Describe, s.cluster},
 		{"GET /api/leaders", rights.Describe, s.leaders},
 		{"GET /api/clients", noRight, s.listClients}, // The handler demands the right to read __mqtt.
+		{"GET /api/kafka-clients", rights.Describe, s.listKafkaClients},
 		{"GET /api/refusals", rights.Describe, s.refusals},
 		{"GET /api/topics/{topic}", rights.Describe, s.describeTopic},
 		{"GET /api/topics/{topic}/records", rights.Read, s.browse},

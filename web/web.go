@@ -23,7 +23,7 @@
 //	cursor.go    a reader's position, valid on every node
 //	leaders.go   the page's map and timeline of the leaders
 //	holders.go   which node holds the shared address
-//	clients.go   the MQTT clients, for the page
+//	clients.go   the MQTT and Kafka clients, for the page
 //	topic_view.go  the partitions and groups of a topic, for the page
 //	browse.go    a page of its records, which browse_request.go chooses
 //	page.go      the page: page.html and page/, with nothing from elsewhere

@@ -22,6 +22,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "top", args: "--once"},
 	{command: "doctor", args: "--local"},
 	{command: "events"},
+	{command: "clients"},  // needs a real node: its own test
 	{command: "refusals"}, // needs a real node: its own test
 	{command: "node list"},
 	{command: "node describe"},
@@ -197,7 +198,7 @@ func TestContract_ofEveryCommand(t *testing.T) {
 					continue
 				}
 				if c.command == "cert allow" || c.command == "cert new-authority" || c.command == "put-back" ||
-					c.command == "refusals" ||
+					c.command == "refusals" || c.command == "clients" ||
 					c.command == "node give-up" || c.command == "upstream skip" || c.command == "cert require" ||
 					strings.HasPrefix(c.command, "address") {
 					continue

@@ -158,7 +158,7 @@ func TestCommands_areThoseOfTheContract(t *testing.T) {
 		"transaction list", "transaction describe ID", "transaction abort [ID]",
 		"upstream status", "upstream test", "upstream reset [TOPIC]", "upstream pause [TOPIC…]", "upstream resume [TOPIC…]",
 		"upstream skip TOPIC",
-		"refusals",
+		"clients", "refusals",
 		"mqtt clients", "mqtt sessions", "mqtt sessions delete [CLIENT…]", "mqtt retained", "mqtt retained delete [MQTT_TOPIC…]",
 		"leader history [TOPIC] [PARTITION]",
 		"bench produce TOPIC", "bench consume TOPIC", "upgrade status", "upgrade finish", "backup DIR", "put-back DIR",

@@ -18,7 +18,7 @@ func commandsByTask() []task {
 	return []task{
 		{"See how things are", []*cli.Command{
 			statusCommand(), devicesCommand(), doctorCommand(), topCommand(), eventsCommand(), lossesCommand(),
-			refusalsCommand(),
+			clientsCommand(), refusalsCommand(),
 		}},
 		{"Read and write", []*cli.Command{consumeCommand(), produceCommand(), keysCommand(), topicCommand()}},
 		{"Connect clients and brokers", []*cli.Command{

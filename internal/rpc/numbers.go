@@ -63,6 +63,7 @@ const (
 	Roster          Number = 127
 	Outrank         Number = 128
 	GroupUse        Number = 133
+	KafkaClients    Number = 139
 )
 
 // forWitnesses reports whether a witness may send a call. Every call that is not listed is closed to it.

@@ -344,6 +344,7 @@ func checkRecords(b record.Batch) error {
 // completes the call.
 func (p *produceOp) answerPartition(topic string, out *kmsg.ProduceResponseTopicPartition, r ProduceResult) {
 	p.noteLeaderError(topic, out.Partition, r.Err)
+	p.listTopic(topic, r.Err)
 	if r.Err != nil {
 		if errors.Is(r.Err, record.ErrInvalidRequest) { // of a batch, once its topic's settings are known
 			r.Err = fmt.Errorf("%w: %w", kerr.InvalidRecord, r.Err)
@@ -353,7 +354,8 @@ func (p *produceOp) answerPartition(topic string, out *kmsg.ProduceResponseTopic
 		if errors.Is(r.Err, errNotAdded) {
 			part = "transactional"
 		}
-		out.ErrorCode, out.ErrorMessage = p.codeIn(part, p.abortableSince(11, r.Err)), message(r.Err)
+		out.ErrorCode = p.codeAt(place{topic, out.Partition}, part, p.abortableSince(11, r.Err))
+		out.ErrorMessage = message(r.Err)
 		if out.ErrorCode == kerr.KafkaStorageError.Code && p.version < storageInProduce {
 			out.ErrorCode = kerr.NotLeaderForPartition.Code // which has old clients try again too
 		}

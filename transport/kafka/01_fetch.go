@@ -84,6 +84,7 @@ type fetchKey struct {
 
 // partRead is what one fetch has read of a partition.
 type partRead struct {
+	name    string // of the topic; empty if the request has an id that the client may not resolve
 	reader  Reader
 	next    record.Offset // to read
 	batches []byte
@@ -144,6 +145,7 @@ func (f *fetchOp) open() {
 		if i == 0 || p.topic != f.parts[i-1].topic || p.id != f.parts[i-1].id {
 			name, open, refused = f.findTopic(p.fetchKey)
 		}
+		p.name = name
 		switch p.next = p.from; {
 		case refused != nil:
 			p.err = refused
@@ -152,6 +154,7 @@ func (f *fetchOp) open() {
 		default:
 			p.reader, p.err = open(p.partition, p.epoch)
 		}
+		f.listTopic(name, p.err)
 		if p.err == nil {
 			p.err = f.checkLastEpoch(name, p)
 		}
@@ -310,8 +313,8 @@ func (f *fetchOp) read(p *fetchPart, newest record.Batch, room int32, inline boo
 			out, next, err = f.readBatches(p, at, room)
 		}
 		if out = f.forClient(p, out); err == nil && !allKeys {
-			if err := permit.Batches(desk, who, rights.Read, f.nameOf(p), out); err != nil {
-				return nil, 0, deniedKey(err, rights.Read, f.nameOf(p))
+			if err := permit.Batches(desk, who, rights.Read, p.name, out); err != nil {
+				return nil, 0, deniedKey(err, rights.Read, p.name)
 			}
 		}
 		if f.version >= batchesInFetch || err != nil || len(out) == 0 {
@@ -324,15 +327,6 @@ func (f *fetchOp) read(p *fetchPart, newest record.Batch, room int32, inline boo
 	}
 }
 
-// nameOf returns the topic of a part for an event.
-func (f *fetchOp) nameOf(p *fetchPart) string {
-	if f.version < 13 {
-		return p.topic
-	}
-	name, _ := f.topicName(p.id) // empty if the topic is gone
-	return name
-}
-
 // kafkaGoFetch is the version that kafka-go's Reader uses. It hands control records to its application.
 const kafkaGoFetch = 10
 
@@ -341,7 +335,7 @@ const kafkaGoFetch = 10
 func (f *fetchOp) forClient(p *fetchPart, log []byte) []byte {
 	if f.version >= batchesInFetch { // messagesOf decodes them all
 		log = f.conn.s.screen.Pass(log, func(err error) {
-			f.conn.s.cfg.Desk.Limited(*f.conn.signedAs.Load(), fmt.Errorf("%s/%d: %w", f.nameOf(p), p.partition, err))
+			f.conn.s.cfg.Desk.Limited(*f.conn.signedAs.Load(), fmt.Errorf("%s/%d: %w", p.name, p.partition, err))
 		})
 	}
 	if f.version == kafkaGoFetch {
@@ -401,8 +395,8 @@ func (f *fetchOp) fill() {
 		}
 		p.reported, p.bounds = p.err == nil, bounds
 		out := f.addPartition(i)
-		out.ErrorCode = f.codeIn(part, p.err)
-		f.noteLeaderError(p.topic, p.partition, p.err)
+		out.ErrorCode = f.codeAt(place{p.name, p.partition}, part, p.err)
+		f.noteLeaderError(p.name, p.partition, p.err)
 		out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
 		if p.err == nil || errors.Is(p.err, record.ErrOffsetOutOfRange) && !p.ahead {
 			out.HighWatermark, out.LastStableOffset, out.LogStartOffset = int64(p.state.HighWatermark), int64(p.stable), int64(p.state.LogStart)

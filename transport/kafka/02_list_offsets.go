@@ -58,7 +58,7 @@ func (q *call) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 			} else if errors.Is(err, record.ErrOffsetUnavailable) && q.version < 5 {
 				err = kerr.LeaderNotAvailable
 			}
-			op.ErrorCode = q.code(err)
+			op.ErrorCode = q.codeAt(place{t.Topic, p.Partition}, "", err)
 			q.noteLeaderError(t.Topic, p.Partition, err)
 			out.Partitions = append(out.Partitions, op)
 		}

@@ -34,6 +34,9 @@ func (q *call) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 			return resp
 		}
 		client := name + " " + version
+		if q.row != nil {
+			q.row.Runs(client)
+		}
 		if q.conn.client.Swap(&client) == nil {
 			q.conn.s.cfg.Logger.Debug("kafka client connected", "from", q.conn.nc.RemoteAddr(), "listener", q.conn.at.Name, "client", client)
 		}

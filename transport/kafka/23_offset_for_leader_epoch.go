@@ -32,7 +32,8 @@ func (q *call) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest) kmsg.
 			if err != nil {
 				epoch, end = record.NoEpoch, -1
 			}
-			op.Partition, op.ErrorCode, op.LeaderEpoch, op.EndOffset = p.Partition, q.code(err), int32(epoch), int64(end)
+			op.ErrorCode = q.codeAt(place{t.Topic, p.Partition}, "", err)
+			op.Partition, op.LeaderEpoch, op.EndOffset = p.Partition, int32(epoch), int64(end)
 			out.Partitions = append(out.Partitions, op)
 		}
 		resp.Topics = append(resp.Topics, out)

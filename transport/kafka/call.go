@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"edged/internal/access/kafkaclients"
 	"edged/internal/access/requester"
 	"edged/rights"
 )
@@ -36,6 +37,8 @@ type call struct {
 	req          kmsg.Request
 	answer       kmsg.Response // nil once done: there is none to send
 	prepare      func()        // if set, the writer calls it before it encodes the answer
+
+	row *kafkaclients.Row // lists the client, or is nil; see listed.go
 
 	held, fetchHeld int64 // of the connection's memory; given back when the answer is written
 	metered         int   // bytes of the answer that the quota has counted
@@ -122,6 +125,7 @@ func (c *conn) dispatch(q *call, frame []byte) error {
 		return err
 	}
 	c.s.metrics.requests[q.key].Add(1)
+	q.list()
 	c.admitTransactional(q.req)
 	c.expectEndTxn(q.key)
 	if !q.isProduce() {

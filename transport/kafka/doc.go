@@ -12,5 +12,6 @@
 //	sticky.go                    which node that is for a client
 //	detour.go, sendaway.go       sending clients to other nodes
 //	unhang.go                    waking a transactional producer of librdkafka
+//	listed.go                    what the list of clients learns
 //	answers.go, errors.go        error codes
 package kafka

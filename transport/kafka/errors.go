@@ -103,7 +103,10 @@ func kafkaErrorsFor(err error) []*kerr.Error {
 func (q *call) code(err error) int16 { return q.codeIn("", err) }
 
 // codeIn is like code, for a part of the response that has its own row in responseCodes.
-func (q *call) codeIn(part string, err error) int16 {
+func (q *call) codeIn(part string, err error) int16 { return q.codeAt(nowhere, part, err) }
+
+// codeAt is like codeIn, for an error about a topic or a partition. part may be empty.
+func (q *call) codeAt(at place, part string, err error) int16 {
 	if err == nil {
 		return 0
 	}
@@ -119,6 +122,7 @@ func (q *call) codeIn(part string, err error) int16 {
 	}
 	m.failed(e.Message)
 	q.countMarked(err)
+	q.listError(e, at, err)
 	q.noteCoordinatorError(err)
 	if e.Retriable {
 		q.noteRetriableError(e)

@@ -21,7 +21,7 @@ func (q *call) serveProxied(frame []byte) kmsg.Response {
 	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest, *kmsg.DescribeTopicPartitionsRequest:
 		q.conn.names.Store(q.findStickyBroker())
 	}
-	if resp := q.proxyTransaction(frame); resp != nil {
+	if resp := q.listingLastAnswer(func() kmsg.Response { return q.proxyTransaction(frame) }); resp != nil {
 		return resp
 	}
 	if q.api.groups && !q.api.transactions {
@@ -41,8 +41,13 @@ func (q *call) serveGroups(frame []byte) kmsg.Response {
 	if len(groups) != 1 {
 		return q.serveEach(groups)
 	}
+	return q.listingLastAnswer(func() kmsg.Response { return q.followGroup(groups[0], frame) })
+}
+
+// followGroup repeats a request about one group while the coordinator of that group moves.
+func (q *call) followGroup(group string, frame []byte) kmsg.Response {
 	for began := time.Now(); ; {
-		resp := q.askCoordinator(groups[0], frame)
+		resp := q.askCoordinator(group, frame)
 		if !coordinatorMoved(resp) || time.Since(began) > leaderRetryTimeout {
 			return resp
 		}
@@ -83,7 +88,19 @@ func (q *call) reserveAnswer(bytes int64) error {
 
 // coordinatorMoved reports whether an answer about one group says that another node coordinates it, now or soon.
 func coordinatorMoved(resp kmsg.Response) bool {
-	code := int16(0)
+	switch groupCode(resp) {
+	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code:
+		return true
+	case kerr.CoordinatorLoadInProgress.Code:
+		// A member of the new protocol gets this code for as long as classic members remain. It retries at the same node.
+		_, isOfNewMember := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
+		return !isOfNewMember
+	}
+	return false
+}
+
+// groupCode returns the error code of an answer about one group.
+func groupCode(resp kmsg.Response) (code int16) {
 	switch r := resp.(type) {
 	case *kmsg.JoinGroupResponse:
 		code = r.ErrorCode
@@ -92,10 +109,7 @@ func coordinatorMoved(resp kmsg.Response) bool {
 	case *kmsg.HeartbeatResponse:
 		code = r.ErrorCode
 	case *kmsg.ConsumerGroupHeartbeatResponse:
-		// A member gets this code for as long as classic members remain. It retries at the same node.
-		if r.ErrorCode != kerr.CoordinatorLoadInProgress.Code {
-			code = r.ErrorCode
-		}
+		code = r.ErrorCode
 	case *kmsg.LeaveGroupResponse:
 		code = r.ErrorCode
 	case *kmsg.OffsetDeleteResponse:
@@ -124,11 +138,7 @@ func coordinatorMoved(resp kmsg.Response) bool {
 			code = r.Groups[0].ErrorCode
 		}
 	}
-	switch code {
-	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code:
-		return true
-	}
-	return false
+	return code
 }
 
 // coordinatorElsewhere returns the node that coordinates a group, if it is another one.

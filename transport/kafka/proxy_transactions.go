@@ -80,10 +80,12 @@ func namesAnotherCoordinator(code int16) bool {
 	return code == kerr.NotCoordinator.Code || code == kerr.CoordinatorNotAvailable.Code
 }
 
-// firstCode returns the first error code of a response that followCoordinator gets.
+// firstCode returns the first error code of a response that relayOnce returns.
 func firstCode(resp kmsg.Response) int16 {
 	switch r := resp.(type) {
 	case *kmsg.InitProducerIDResponse:
+		return r.ErrorCode
+	case *kmsg.EndTxnResponse:
 		return r.ErrorCode
 	case *kmsg.AddOffsetsToTxnResponse:
 		return r.ErrorCode

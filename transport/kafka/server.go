@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"edged/internal/access/kafkaclients"
 	"edged/internal/base/screen"
 	"edged/login"
 	"edged/record"
@@ -118,6 +119,8 @@ type Config struct {
 	// Resumed, if set, replaces the server's own search for pauses of over 300 ms, for a simulator. It returns when the
 	// last pause ended, and the present time during a pause. Each such pause counts as short. It must not block.
 	Resumed func() time.Time
+	// Clients, if set, learns which clients are connected, and what they do.
+	Clients *kafkaclients.Table
 	// AutoCreate makes topics that clients ask metadata for, if the clients agree.
 	AutoCreate bool
 	// Logger gets what an operator should see. nil: slog.Default().

@@ -71,7 +71,10 @@ func (c *conn) serveStream(r *bufio.Reader, q *call) error {
 // read goes through the fields of the request; see checkProduce.
 func (s *stream) read() {
 	s.skip(8) // it is known already
-	s.string(false)
+	s.clientID = s.string(false)
+	if s.err == nil {
+		s.list()
+	}
 	s.tags()
 	req := &kmsg.ProduceRequest{Version: s.version}
 	s.resp = req.ResponseKind().(*kmsg.ProduceResponse)

@@ -4,7 +4,7 @@ import {make} from "./text.js";
 
 export const address = () => Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
 
-const query = parts => String(new URLSearchParams(Object.entries(parts).filter(([, v]) => v !== undefined)));
+export const query = parts => String(new URLSearchParams(Object.entries(parts).filter(([, v]) => v !== undefined)));
 export const link = parts => "#" + query(parts).replaceAll("%2F", "/");
 export const path = (topic, what, parts) => "topics/" + encodeURIComponent(topic) + "/" + what + "?" + query(parts);
 

@@ -1,10 +1,11 @@
-// Who was turned away, where the nodes listen, who is connected by MQTT, and which sessions are away.
+// Who was turned away, who uses Kafka, where the nodes listen, who is connected by MQTT, and which sessions are away.
 import {$, count, make, number, setChildren, setText, when, withCode, wrap} from "./text.js";
-import {Poll, link, withTimeout} from "./address.js";
+import {Poll, link, query, topicLink, withTimeout} from "./address.js";
 
 const pause = 3000, typingPause = 250, firstRefusals = 3;
 const field = $("find-client"), search = () => field.value.trim();
-let isShown = false, showsAllRefusals = false, refused, typing;
+// With a topic in writes, the view has only the Kafka clients that write to that topic.
+let isShown = false, showsAllRefusals = false, refused, typing, writes;
 
 const howToGrant = ", and no rule that denies reading. An admin gives rights with `edgectl acl allow`.";
 
@@ -70,7 +71,7 @@ function drawClients({nodes, clients, connected, sessions, away}) {
   nodes.sort((a, b) => (a.name > b.name) - (a.name < b.name));
   setChildren($("listeners"), nodes.flatMap(n =>
     n.missing ? make("li", n.missing, "warn") : n.listeners.map(sentence => make("li", sentence))));
-  fill("connected", "Connected", connected, clients.map(c => entry(c.unnamed ? "(no id)" : c.client,
+  fill("connected", "Connected by MQTT", connected, clients.map(c => entry(c.unnamed ? "(no id)" : c.client,
     [userOf(c), c.address, "on " + c.node_name, "MQTT " + c.protocol, c.websocket && "WebSocket", c.tls ? "TLS" : "no TLS",
       "since " + when(c.since)], filtersOf(c))));
   fill("absent", "Sessions that are away", away, sessions.map(s => entry(s.client,
@@ -78,15 +79,39 @@ function drawClients({nodes, clients, connected, sessions, away}) {
       s.waiting_at_most >= 0 && "at most " + count(s.waiting_at_most, "message") + " waiting"], filtersOf(s))));
 }
 
-const refusals = pollOf("refusals", () => "api/refusals", drawRefusals,
-  "To see refusals and addresses, your user needs the rights “read cluster:”, “describe '*'” and “read '#'”");
+const errorOf = (e, title, cls) =>
+  make("div", `${title}: ${e.text} (${count(e.count, "time")}, last ${when(e.last)})`, cls);
+
+const topicsOf = (verb, topics, hasMore) => topics.length > 0 &&
+  wrap("div", verb, ...topics.flatMap((topic, i) => [i ? ", " : " ", topicLink(topic)]), hasMore ? " and more" : "");
+
+function kafkaEntry(c) {
+  const {redirected, last_error: error} = c;
+  const stay = c.connections ? "since " + when(c.since) : "left " + when(c.left);
+  const lines = [redirected && errorOf(redirected, "Redirected again and again", "bad"),
+    topicsOf("writes", c.writes, c.more_writes), topicsOf("reads", c.reads, c.more_reads),
+    error && error.code !== redirected?.code && errorOf(error, "Last error", "warn")];
+  return entry(c.client || "(no id)", [userOf(c), c.host, "on " + c.nodes.join(", "), c.software, stay,
+    ...c.groups.map(group => "group " + group)], ...lines.filter(Boolean));
+}
+
+function drawKafka({clients, found, missing}) {
+  fill("kafka-list", "Kafka clients" + (writes ? " that write to " + writes : ""), found, clients.map(kafkaEntry));
+  setText($("kafka-missing"), missing.join(" "));
+}
+
+const toSeeNames = ", your user needs the rights “read cluster:”, “describe '*'” and “read '#'”";
+const kafka = pollOf("kafka", () => "api/kafka-clients?" + query({search: search(), topic: writes}), drawKafka,
+  "To see Kafka clients" + toSeeNames);
+const refusals = pollOf("refusals", () => "api/refusals", drawRefusals, "To see refusals and addresses" + toSeeNames);
 const clients = pollOf("roster", () => "api/clients?search=" + encodeURIComponent(search()), drawClients,
-  "To see clients, your user needs the right “read __mqtt”");
+  "To see MQTT clients, your user needs the right “read __mqtt”");
 
 // refreshClients starts the requests that are due, or aborts them if the view is not shown.
 export function refreshClients() {
-  refusals.tick(isShown);
-  clients.tick(isShown);
+  kafka.tick(isShown);
+  refusals.tick(isShown && !writes);
+  clients.tick(isShown && !writes);
 }
 
 // showClients takes the address of the view, or null for another view.
@@ -94,13 +119,16 @@ export function showClients(at) {
   isShown = at !== null;
   $("clients").hidden = !isShown;
   field.value = at?.search ?? "";
-  refusals.restart();
-  clients.restart();
+  if (writes !== at?.writes) $("kafka").hidden = true; // The list answers another question.
+  writes = at?.writes;
+  $("turned-away").hidden = $("mqtt").hidden = Boolean(writes);
+  for (const poll of [kafka, refusals, clients]) poll.restart();
 }
 
 field.oninput = () => {
   history.replaceState(null, "", link({view: "clients", search: search() || undefined}));
   if (refused) drawRefusals(refused);
+  kafka.restart(typingPause);
   clients.restart(typingPause);
   clearTimeout(typing);
   typing = setTimeout(refreshClients, typingPause + 10);

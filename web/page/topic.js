@@ -41,6 +41,7 @@ export function showTopic(address) {
   setText($("topic-name"), at.topic);
   setText($("topic-failure"), "");
   $("to-values").href = link({topic: at.topic});
+  $("to-writers").href = link({view: "clients", writes: at.topic});
   $("topic-parts").hidden = true;
   $("topic-name").focus();
   scrollTo(0, 0);

@@ -15,6 +15,7 @@ var arrows = []arrow{
 	{pkg: "internal/access/requester", may: []string{"rights"},
 		why: "it only carries a user from a port to a proposal"},
 	{pkg: "internal/access/refusals", may: []string{"record"}, why: "it counts refusals of any protocol"},
+	{pkg: "internal/access/kafkaclients", may: []string{"record"}, why: "it only keeps and joins lists of clients"},
 	{pkg: "internal/access/permit", may: []string{"login", "rights", "record"}, why: "it refuses records, whatever protocol brings them"},
 	{pkg: "login", may: []string{"internal/audit", "internal/fair", "rights", "record"}, why: "it knows users and passwords, whatever protocol brings them"},
 	{pkg: "charset", why: "it knows bytes and characters, whoever reads them"},
@@ -352,7 +353,7 @@ var shared = []string{
 	"internal/base/*", "internal/admin", "internal/env", "internal/data/keep", "internal/data/stranded",
 	"internal/cluster/lineage", "internal/loss", "internal/mqtt/queue", "internal/mqtt/route", "internal/rpc",
 	"internal/history/truetime", "internal/access/lock", "internal/mqtt/retained", "internal/access/requester",
-	"internal/access/refusals",
+	"internal/access/refusals", "internal/access/kafkaclients",
 }
 
 // libraries says which packages may import a library, and why no others. Tests may use
