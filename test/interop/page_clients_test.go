@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // hastened is a script that makes a second of the page's timers and clock pass in 50 ms. It counts the rounds in which
@@ -37,15 +39,17 @@ func serveJSON(answer object) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(answer) }
 }
 
-// pageWithClients serves the page with these handlers for its two lists, and counts the requests for the lists.
-func pageWithClients(t *testing.T, cluster, refusals, clients http.HandlerFunc) (string, *atomic.Int32) {
+// pageWithClients serves the page with these handlers for its three lists, and counts the requests for the lists.
+func pageWithClients(t *testing.T, cluster, refusals, clients, kafka http.HandlerFunc) (string, *atomic.Int32) {
 	requests := new(atomic.Int32)
 	mux := pageMux()
 	mux.Handle("/api/cluster", cluster)
 	mux.HandleFunc("/topics", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprint(w, `["__mqtt","flat1"]`)
 	})
-	for path, serve := range map[string]http.HandlerFunc{"/api/refusals": refusals, "/api/clients": clients} {
+	for path, serve := range map[string]http.HandlerFunc{
+		"/api/refusals": refusals, "/api/clients": clients, "/api/kafka-clients": kafka,
+	} {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			requests.Add(1)
 			serve(w, r)
@@ -79,6 +83,16 @@ func serveManyClients(w http.ResponseWriter, r *http.Request) {
 		"sessions": []object{session}, "away": 1, "nodes": nodes})(w, r)
 }
 
+// serveRedirectedClient answers as a cluster does whose only Kafka client ignores its redirects.
+func serveRedirectedClient(w http.ResponseWriter, r *http.Request) {
+	redirect := object{"code": "NOT_LEADER_OR_FOLLOWER", "count": 12, "last": time.Now(),
+		"text": "NOT_LEADER_OR_FOLLOWER in Produce for orders/0, which pi2 leads"}
+	client := object{"client": clientMarkup, "host": "192.0.2.9", "nodes": []string{"pi1"}, "left": time.Now(),
+		"software": "librdkafka 2.0", "groups": []string{clientMarkup}, "writes": []string{"orders"},
+		"reads": []string{}, "redirected": redirect, "last_error": redirect}
+	serveJSON(object{"clients": []object{client}, "found": 1, "missing": []string{"pi3 is away."}})(w, r)
+}
+
 func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 	b := openBrowser(t, 360, 740, false)
 	var refusals []object
@@ -91,7 +105,7 @@ func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 		"more":  []string{"Do not stop a node. To see partitions, type: edgectl partition list", "pi1: it is hot"},
 		"nodes": []object{}, "topics": []object{}, "groups": []object{}, "events": []object{}})
 	url, requests := pageWithClients(t, cluster, serveJSON(object{"refusals": refusals, "missing": []string{"pi3"}}),
-		serveManyClients)
+		serveManyClients, serveRedirectedClient)
 	b.open(url + "#view=clients")
 	b.do(hastened)
 
@@ -101,9 +115,11 @@ func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 	b.shows("#refusals", "192.0.2.0", `<img src=x>\u202e`, "user plc7", "12 times", "password is wrong", "Correct the",
 		"refusals of pi3 are missing")
 	b.shows("#listeners", "Only its own machine", "pi3 is away")
-	b.shows("#roster", "Connected: 10,000", "9,800 more", "(no id)", "192.0.2.7:51234",
+	b.shows("#roster", "Connected by MQTT: 10,000", "9,800 more", "(no id)", "192.0.2.7:51234",
 		"MQTT 3.1.1", "no TLS", "hall/#")
 	b.shows("#absent", "at most 12 messages waiting")
+	b.shows("#kafka", "Redirected again and again", "orders/0, which pi2 leads", "12 times", "librdkafka 2.0",
+		"writes orders", "pi3 is away")
 	b.equals(countOf("#clients img"), "0")
 	b.fitsAndPicture("clients-first-screen")
 	b.resize(320, 1300)
@@ -115,7 +131,7 @@ func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 	b.click("#all-refusals")
 	b.equals(countOf("#refusal-list li"), "5")
 	b.fill("#find-client", "sensor-9999")
-	b.shows("#roster", "Connected: 1 found", "sensor-9999")
+	b.shows("#roster", "Connected by MQTT: 1 found", "sensor-9999")
 	b.shows("#refusals", "No refusal matches")
 	b.equals("location.hash", "#view=clients&search=sensor-9999")
 	b.bothWidths("clients-found")
@@ -127,14 +143,14 @@ func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 func TestPage_tellsANarrowUserTheRightsAndStopsAsking(t *testing.T) {
 	b := openBrowser(t, 360, 740, true)
 	forbid := func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "{}", http.StatusForbidden) }
-	url, requests := pageWithClients(t, forbid, forbid, forbid)
+	url, requests := pageWithClients(t, forbid, forbid, forbid, forbid)
 	b.open(url + "#view=topics")
 	b.do(hastened)
 	b.equals(`document.getElementById("topics").innerText.trim()`, "flat1")
 	b.fitsAndPicture("topics-narrow-user")
 
 	b.click(`[href="#view=clients"]`)
-	b.shows("#clients", "read __mqtt", "read cluster:")
+	b.shows("#clients", "read __mqtt", "read cluster:", "To see Kafka clients")
 	b.fitsAndPicture("clients-narrow-user")
 	seen := requests.Load()
 	b.fill("#find-client", "door")
@@ -171,4 +187,26 @@ func TestPage_clients(t *testing.T) {
 	b.bothWidths("clients")
 	b.fill("#find-client", "DOOR")
 	b.shows("#h-connected", "1 found")
+}
+
+func TestPage_aTopicLinksToItsKafkaWriters(t *testing.T) {
+	b := openBrowser(t, 390, 800, false)
+	c := startNodes(t, 1, func(int, *node) {})
+	for id, topic := range map[string]string{"till": "orders", "scale": "weights"} {
+		c.createTopic(topic, 1)
+		producer, err := kgo.NewClient(kgo.SeedBrokers(c.nodes[0].addr.Kafka), kgo.ClientID(id))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer producer.Close()
+		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.open("http://" + c.nodes[0].addr.HTTP + "/#view=clients")
+	b.shows("#kafka", "Kafka clients: 2", "till", "scale")
+	b.click(`#kafka a[href*="orders"]`)
+	b.click("#to-writers")
+	b.shows("#kafka", "Kafka clients that write to orders: 1", "till")
+	b.bothWidths("kafka-writers")
 }

@@ -116,6 +116,7 @@ func troubledPage(t *testing.T) string {
 	listening := []object{{"name": "pi2", "missing": away}, {"name": "pi1", "listeners": []string{"pi1 listens."}}}
 	mux.Handle("/api/clients", serveJSON(object{"nodes": listening,
 		"clients": []object{}, "connected": 0, "sessions": []object{}, "away": 0}))
+	mux.Handle("/api/kafka-clients", serveJSON(object{"clients": []object{}, "found": 0, "missing": []string{}}))
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	return s.URL
