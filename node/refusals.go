@@ -61,8 +61,8 @@ func (n *Node) secureKafka(ctx context.Context, first [4]byte, nc net.Conn) (net
 		}
 		countFailedTLS(n.ports.auth, refusals.Kafka, nc, err, advice)
 	case secure.IsTLS(first) && n.ports.trust.Keys() == nil: // The Kafka server will refuse these bytes.
-		const advice = "Set security.protocol=SASL_PLAINTEXT in the client, or PLAINTEXT if the cluster has no users. " +
-			"Or give the cluster TLS with `edgectl cert require tls`."
+		const advice = "Set security.protocol=SASL_PLAINTEXT in the client, or PLAINTEXT if the cluster has " +
+			"no users. Or give the cluster TLS with `edgectl cert require tls`."
 		cause := errors.New("the client speaks TLS, and this node does not")
 		countFailedTLS(n.ports.auth, refusals.Kafka, nc, cause, advice)
 	}

@@ -150,7 +150,7 @@ func kafkaClientOf(first [4]byte, nc net.Conn) (id string, isKafka bool) {
 }
 
 // noKafkaAdvice is the advice of a node that serves no Kafka client.
-const noKafkaAdvice = "This node serves no Kafka client. Give the client the address and the Kafka port of another node."
+const noKafkaAdvice = "This node serves no Kafka client. Give the client the Kafka port of another node."
 
 // adviseKafkaPort names the Kafka ports of the node.
 func (n *Node) adviseKafkaPort() string {

@@ -45,7 +45,8 @@ func inGroup(a *attempt, _ *node) { a.group = a.topic }
 // kafkaMistakes come from reports on GitHub, of the same or of another client. NAME stands for the user and its topic.
 var kafkaMistakes = []mistake{
 	{ // See edenhill/kcat#347, dpkp/kafka-python#1431.
-		name: "the client has the port of another service", client: "kcat", before: []string{"acl allow NAME write NAME"},
+		name: "the client has the port of another service", client: "kcat",
+		before: []string{"acl allow NAME write NAME"},
 		commit: func(a *attempt, n *node) { a.address = n.mqtt }, remedy: `port \d+`,
 	},
 	{ // See confluentinc/librdkafka#2545 and #3711.
@@ -87,11 +88,13 @@ var kafkaMistakes = []mistake{
 		},
 	},
 	{ // See confluentinc/confluent-kafka-python#1041, redpanda-data/redpanda#1256.
-		name: "the producer expects that its topic is created", client: "kcat", before: []string{"acl allow NAME write NAME*"},
+		name: "the producer expects that its topic is created", client: "kcat",
+		before: []string{"acl allow NAME write NAME*"},
 		commit: func(a *attempt, _ *node) { a.topic += "-new" }, remedy: "`edgectl topic create .*`",
 	},
 	{ // See Azure/azure-event-hubs-for-kafka#22 and #112, dpkp/kafka-python#908.
-		name: "the session timeout is raised for slow work", client: "java", before: []string{"acl allow NAME read NAME"},
+		name: "the session timeout is raised for slow work", client: "java",
+		before: []string{"acl allow NAME read NAME"},
 		remedy: `session.timeout.ms=\d+`,
 		commit: func(a *attempt, n *node) {
 			inGroup(a, n)
@@ -189,7 +192,7 @@ func TestKafkaMistakes(t *testing.T) {
 			if chosen := strings.Fields(os.Getenv("JUDGES")); len(chosen) > 0 && !slices.Contains(chosen, m.client) {
 				t.Skip("not chosen")
 			}
-			// Each mistake has a node of its own, because a client that has not signed in is known by its address alone.
+			// Each mistake has its own node, because only its address names a client that has not signed in.
 			n := startNodes(t, 1, func(_ int, n *node) { n.mqtt = freePort(t, n.ip) }).nodes[0]
 			owner := siteOwner{t: t, line: []string{edgectl, "--node", n.addr.Native}}
 			name := fmt.Sprint("app", i)

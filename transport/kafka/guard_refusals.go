@@ -88,7 +88,7 @@ func (c *conn) countDenial(client string, op rights.Operation, on rights.Resourc
 	c.countRefusal(client, c.missingRight(client, op, on))
 }
 
-// isProbedByTools reports whether tools look for a topic by themselves: that of the groups, or one of Apache Kafka's own.
+// isProbedByTools reports whether tools look for a topic unbidden: the groups' topic, or a topic of Apache Kafka.
 func isProbedByTools(topic string) bool {
 	return rights.IsGroupsTopic(topic) || (rights.IsReservedTopic(topic) && !rights.IsOwnTopic(topic))
 }

@@ -38,6 +38,7 @@ func TestRefusals_nameTheRuleThatHelps(t *testing.T) {
 	writes := allow("bob", rights.Write, rights.Topic, "there")
 	denial := writes
 	denial.Deny = true
+	onlyDenial := []rights.Rule{denial}
 	produce := produceOf("there", 0, -1, batch(record.Zstd, "v"))
 	produce.Version = 7
 	fetch := fetchOf("there", 0, 0)
@@ -49,14 +50,17 @@ func TestRefusals_nameTheRuleThatHelps(t *testing.T) {
 		sent           requests
 		reason, advice string
 	}{
-		{nil, requests{metadataAbout("there")}, `topic "there"`, "write there`. If it should read: `edgectl acl allow bob read"},
+		{
+			nil, requests{metadataAbout("there")},
+			`topic "there"`, "write there`. If it should read: `edgectl acl allow bob read there`",
+		},
 		{nil, requests{metadataAbout("mqtt")}, `topic "mqtt"`, "A rule on mqtt opens every MQTT topic"},
 		{nil, requests{metadataAbout("__mqtt")}, `topic "__mqtt"`, "Correct the client"},
 		{[]rights.Rule{reads}, requests{produce}, `not write topic "there"`, "`edgectl acl allow bob write there`"},
 		{[]rights.Rule{writes}, requests{fetch}, `not read topic "there"`, "`edgectl acl allow bob read there`"},
 		{[]rights.Rule{writes, denial}, requests{produce}, "because of a deny rule", "`edgectl acl remove`"},
-		{[]rights.Rule{denial}, requests{metadataAbout("there")}, `topic "there"`, "have it: `edgectl acl allow bob read"},
-		{[]rights.Rule{denial}, requests{metadataAbout("there"), &kmsg.InitProducerIDRequest{}}, "idempotent", "deny rule"},
+		{onlyDenial, requests{metadataAbout("there")}, `topic "there"`, "have it: `edgectl acl allow bob read"},
+		{onlyDenial, requests{metadataAbout("there"), &kmsg.InitProducerIDRequest{}}, "idempotent", "deny rule"},
 		{nil, requests{find}, `group "app", because the user may read no topic`, "bob read TOPIC`"},
 		{nil, requests{metadataAbout("there"), find}, `group "app"`, "`edgectl acl allow bob read there`"},
 		{nil, requests{metadataAbout("mqtt"), &kmsg.InitProducerIDRequest{}}, "idempotent", "opens every MQTT topic"},
@@ -99,7 +103,8 @@ func TestRefusals_nameAQuotaThatHoldsAClientBack(t *testing.T) {
 	p.Quotas = []rights.Quota{{User: "bob", Write: 1}}
 	produce := produceOf("there", 0, -1, batch(record.Zstd, "v"))
 	produce.Version = 7
-	if lines := linesOfBob(t, p, produce); len(lines) != 1 || !strings.Contains(lines[0].Advice, "quota set WHO --write") {
+	lines := linesOfBob(t, p, produce)
+	if len(lines) != 1 || !strings.Contains(lines[0].Advice, "quota set bob --write") {
 		t.Errorf("got %+v", lines)
 	}
 }

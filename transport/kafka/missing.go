@@ -47,8 +47,8 @@ func missingTopic(name string, refusal error, isMQTTLog bool) refusals.Cause {
 	advice := ""
 	switch {
 	case validTopicName(name) != nil:
-		advice = "A Kafka topic has only letters, digits, dots, underscores and hyphens. MQTT topics are the keys of a " +
-			"log topic, by default mqtt. Give the client a name from `edgectl topic list`."
+		advice = "A Kafka topic has only letters, digits, dots, underscores and hyphens. MQTT topics are the keys " +
+			"of a log topic, by default mqtt. Give the client a name from `edgectl topic list`."
 	case isMQTTLog:
 		advice = "MQTT creates this log topic for its first message, so publish a message."
 	case errors.Is(refusal, record.ErrLimit):

@@ -7,6 +7,7 @@ import (
 	"edged/internal/access/refusals"
 	"edged/login"
 	"edged/record"
+	"edged/rights"
 )
 
 // turnedAway is countCause for a cause with the usual advice.
@@ -92,6 +93,14 @@ func (c *conn) countRefusal(client string, cause refusals.Cause) {
 	r := cause.Of(who.Host, who.Name, client)
 	r.Protocol = refusals.Kafka
 	c.s.cfg.Desk.TurnedAway(r)
+}
+
+// countOverQuota counts a client that its quota holds back, and names that quota.
+func (q *call) countOverQuota(op rights.Operation) {
+	c := q.conn
+	if quota := c.s.cfg.Desk.Policy().QuotaFor(c.signedAs.Load().Name, q.clientID); quota != nil {
+		c.countRefusal(q.clientID, refusals.OverQuota(op.String(), quota.User, quota.Client))
+	}
 }
 
 // countNoRoom counts a connection that ends at the limit of connections or of their memory. Such a connection may have

@@ -4,7 +4,6 @@ import (
 	"math"
 	"time"
 
-	"edged/internal/access/refusals"
 	"edged/internal/fair"
 	"edged/login"
 	"edged/rights"
@@ -92,7 +91,7 @@ func (q *call) throttle(op rights.Operation, bytes int) int32 {
 		c.muted.Store(max(c.muted.Load(), int64(time.Since(c.opened)+pause)))
 	}
 	if pause >= longThrottle {
-		c.countRefusal(q.clientID, refusals.OverQuota(op.String()))
+		q.countOverQuota(op)
 	}
 	return int32(pause.Milliseconds())
 }

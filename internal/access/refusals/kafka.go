@@ -1,6 +1,7 @@
 package refusals
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -15,7 +16,7 @@ import (
 // UnknownTopic is the kind for a Kafka client that asks for a topic or a partition that does not exist.
 const UnknownTopic Kind = "unknown_topic"
 
-// isPlainTopic reports whether a command may name a log topic. edgectl would take a name with a slash for an MQTT topic.
+// isPlainTopic reports whether a command may name a log topic. To edgectl, a name with a slash is an MQTT topic.
 func isPlainTopic(name string) bool {
 	return plainName.MatchString(name) && !strings.Contains(name, "/")
 }
@@ -32,7 +33,8 @@ func AdviseTopicRule(user, what, topic string, isMQTTLog bool) string {
 		advice = fmt.Sprintf("If this client should write: %s. If it should read: %s", rule("write"), rule("read"))
 	}
 	if isMQTTLog {
-		const warning = "A rule on %s opens every MQTT topic that is stored there, whatever the user's MQTT rules allow. "
+		const warning = "A rule on %s opens every MQTT topic that is stored there, " +
+			"whatever the user's MQTT rules allow. "
 		return fmt.Sprintf(warning, topic) + advice
 	}
 	return advice
@@ -69,7 +71,8 @@ func AdviseClusterRule(user string) string {
 	if !plainName.MatchString(user) {
 		return ""
 	}
-	const advice = "If this client should change the cluster, with its users and rules: `edgectl acl allow %s admin cluster:`"
+	const advice = "If this client should change the cluster, with its users and rules: " +
+		"`edgectl acl allow %s admin cluster:`"
 	return fmt.Sprintf(advice, user)
 }
 
@@ -116,7 +119,8 @@ func OfBatch(topic string, partition int32, err error) Cause {
 		cause.Advice = "Make room. `edgectl status` names what is full, and says how."
 	case errors.Is(err, record.ErrUnknownPartition):
 		cause.Kind = UnknownTopic
-		cause.Advice = "Let the client choose the partition. `edgectl topic describe " + named + "` lists the partitions."
+		cause.Advice = "Let the client choose the partition. " +
+			"`edgectl topic describe " + named + "` lists the partitions."
 	case errors.Is(err, record.ErrInvalidRequest) && strings.Contains(err.Error(), "has no key"):
 		cause.Kind = Malformed
 		cause.Advice = "Give each record a key, because a compacted topic keeps the newest record of each key."
@@ -160,12 +164,14 @@ var requestLimits = []struct {
 	{record.ErrTransactionTimeout, Limit, "Set a shorter timeout in the client, such as transaction.timeout.ms=60000."},
 	{record.ErrGroupFull, Limit, "Stop some of the group's consumers, or give the client a group.id of its own."},
 	{record.ErrOffsetMetadataLarge, Limit, "Make the client commit less text with each offset."},
-	{record.ErrNoNodes, Limit, "Make the client ask for the replication factor -1, which fits the cluster, or add nodes."},
-	{record.ErrNoTransactions, Limit, "Write to this topic without a transactional.id, or change what the reason names."},
+	{record.ErrNoNodes, Limit,
+		"Make the client ask for the replication factor -1, which fits the cluster, or add nodes."},
+	{record.ErrNoTransactions, Limit,
+		"Write to this topic without a transactional.id, or change what the reason names."},
 	{record.ErrTooLarge, Limit, ""},
 	{record.ErrLimit, Limit, ""},
 	{record.ErrGroupProtocol, Malformed,
-		"Give all consumers of the group the same partition.assignment.strategy, or this client a group.id of its own."},
+		"Give the group's consumers the same partition.assignment.strategy, or this client a group.id of its own."},
 }
 
 // OfRequest returns the cause for a request that has met a limit, or the zero Cause for any other error. kind and name
@@ -179,10 +185,21 @@ func OfRequest(kind, name string, err error) Cause {
 	return Cause{}
 }
 
-// OverQuota returns the cause for a client that a quota holds back. what is read or write.
-func OverQuota(what string) Cause {
+// OverQuota returns the cause for a client that a quota holds back. what is read or write. The quota is that of a user
+// or of a client id, and the other name is empty.
+func OverQuota(what, user, client string) Cause {
+	who := cmp.Or(user, client)
+	switch {
+	case who == "*":
+		who = "'*'"
+	case !plainName.MatchString(who):
+		who = "WHO"
+	}
+	if client != "" {
+		who = "--client " + who
+	}
 	const advice = "Make the client %s less, or raise the quota that `edgectl quota list` shows: " +
-		"`edgectl quota set WHO --%[1]s SIZE`"
+		"`edgectl quota set %s --%[1]s SIZE`"
 	reason := "the client exceeds its quota to " + what + ", so its requests wait and may time out"
-	return Cause{Limit, reason, fmt.Sprintf(advice, what)}
+	return Cause{Limit, reason, fmt.Sprintf(advice, what, who)}
 }

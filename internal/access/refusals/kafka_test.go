@@ -14,7 +14,7 @@ func TestKafkaAdvice_namesOnlyPlainNames(t *testing.T) {
 		all := AdviseTopicRule(name, "read", "a", false) + AdviseTopicRule("a", "", name, true) +
 			AdviseNameRule(name, "read", "group", "a") + AdviseNameRule("a", "read", "group", name) +
 			AdviseSomeTopicRule(name, "read") + AdviseClusterRule(name) + MissingTopic(name, "", "").Advice +
-			OfBatch(name, 0, record.ErrUnknownPartition).Advice
+			OfBatch(name, 0, record.ErrUnknownPartition).Advice + OverQuota("read", "", name).Advice
 		if strings.Contains(all, "zz") {
 			t.Errorf("%q gets the advice %q", name, all)
 		}
@@ -42,6 +42,18 @@ func TestOfBatch_offersALimitThatTakesTheBatch(t *testing.T) {
 	}
 }
 
+func TestOverQuota_namesTheQuotaThatApplies(t *testing.T) {
+	for _, c := range []struct{ user, client, want string }{
+		{"bob", "", "set bob --read"},
+		{"*", "", "set '*' --read"},
+		{"", "meter", "set --client meter --read"},
+	} {
+		if got := OverQuota("read", c.user, c.client).Advice; !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
 func peekAt(start string) func(int) []byte {
 	return func(n int) []byte { return []byte(start[:min(n, len(start))]) }
 }
@@ -53,7 +65,8 @@ func TestKafkaClient_leavesOtherProtocolsAlone(t *testing.T) {
 		t.Errorf("got %q, %v", id, isKafka)
 	}
 	const nativeHello = "\x00\x00\x00\x0e\x94\x00\x01\x01\x92\xa7edgectl\x00"
-	for _, start := range []string{nativeHello, "GET / HTTP/1.1\r\n", "\x10\x0c\x00\x04MQTT\x04\x02\x00\x02\x00\x00", ""} {
+	const mqttConnect = "\x10\x0c\x00\x04MQTT\x04\x02\x00\x02\x00\x00"
+	for _, start := range []string{nativeHello, "GET / HTTP/1.1\r\n", mqttConnect, ""} {
 		if _, isKafka := KafkaClient(peekAt(start)); isKafka {
 			t.Errorf("%q is taken for Kafka", start)
 		}
