@@ -69,7 +69,7 @@ func (r *reach) leadsAll(other record.NodeID) bool {
 func (r *reach) addVerdictFinding(l *findingList) {
 	switch v := r.verdict(); v.Cause {
 	case verdict.CutOff:
-		l.fail(finding.CannotServe, v.Err.Error(), "check that the other nodes are running and reachable")
+		l.fail(finding.CannotServe, v.Err.Error(), finding.CheckOtherNodes)
 	case verdict.Undelivered:
 		l.fail(finding.CannotServe, v.Err.Error(), "check the node's cable, and the MTU of its network")
 	}

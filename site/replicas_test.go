@@ -1,9 +1,11 @@
 package site
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"edged/internal/base/finding"
 	"edged/internal/cluster/judge"
 	"edged/record"
 	"edged/transport/wire"
@@ -59,9 +61,31 @@ func TestJudge_tellsABrokenLinkFromADeadNode(t *testing.T) {
 		s := summaryOf(wire.Status{Partitions: 1, Leaderless: 1}, wire.Metadata{Nodes: nodes},
 			wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 3}}},
 			wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 3, Up: up}}})
-		if !strings.Contains(s.Sentence, want) || strings.Contains(strings.Join(s.More, " "), "cannot be read") {
+		blamesPartitions := strings.Contains(strings.Join(s.More, " "), "cannot be read")
+		if !strings.Contains(s.Sentence, want) || blamesPartitions == up {
 			t.Errorf("n2 reaches n3: %v; it says %q and %q", up, s.Sentence, s.More)
 		}
+	}
+}
+
+func TestSummary_hasTheNodesThatAreAwayFirstAndEachAdviceOnce(t *testing.T) {
+	nodes := []wire.Node{{ID: 1, Name: "n1", Alive: true}, {ID: 2, Name: "n2"}, {ID: 3, Name: "n3"}}
+	cutOff := finding.Failed(finding.CannotServe, "this node cannot serve", finding.CheckOtherNodes)
+	s := summaryOf(wire.Status{Partitions: 2, Leaderless: 2, MetadataLeader: record.NoNode},
+		wire.Metadata{Nodes: nodes}, wire.NodeDescription{Findings: []finding.Finding{cutOff}})
+	want := []string{
+		"n2 has been away for less than a minute. Check that n2 or n3 is running and reachable.",
+		"n3 has been away for less than a minute.",
+		"n1: this node cannot serve",
+		"2 of 2 partitions have no leader and cannot be read or written. " +
+			"After a permanent loss, see: edgectl node recover --dry-run",
+		"The cluster's metadata has no leader: nobody can create or change topics.",
+	}
+	if got := append([]string{s.Sentence}, s.More...); !slices.Equal(got, want) {
+		t.Errorf("the page says:\n%s", strings.Join(got, "\n"))
+	}
+	if s.Findings[1].Do == "" {
+		t.Error("a program that selects the finding of n3 gets no advice")
 	}
 }
 

@@ -249,8 +249,9 @@ func (s *Site) summarize(facts judge.Facts) {
 		return
 	}
 	names := judge.NamesOf(facts.Metadata.Nodes)
-	s.Sentence = names.Sentence(s.Findings[0])
-	for _, f := range s.Findings[1:] {
+	shown := judge.AdviseOnce(s.Findings)
+	s.Sentence = names.Sentence(shown[0])
+	for _, f := range shown[1:] {
 		s.More = append(s.More, names.Sentence(f))
 	}
 }

@@ -88,6 +88,10 @@ func ForOlderReaders(all []Finding) []Finding {
 	return sent
 }
 
+// CheckOtherNodes is the advice of a node that is cut off. Package judge drops these words, also if an older node sends
+// them, when it can name the nodes that are away. So the words stay.
+const CheckOtherNodes = "check that the other nodes are running and reachable"
+
 // DamagedMetadata begins the text of the Damage finding about a node's replica of the metadata. Package judge tells
 // that finding from other damage by these words, also if an older node sends it, so they stay.
 const DamagedMetadata = "the copy of the metadata here is damaged"

@@ -13,10 +13,10 @@ import (
 func TestCluster_advisesWaitingForAnElection(t *testing.T) {
 	st := wire.Status{Partitions: 12, Leaderless: 7, Electing: 7, MetadataLeader: 1}
 	wantSentences(t, threeNodes(st, wire.NodeDescription{}, wire.NodeDescription{}),
-		"7 of 12 partitions have no leader and cannot be read or written. Check that pi3 is running and reachable. "+
+		"pi3 has been away for less than a minute. Check that pi3 is running and reachable.",
+		"7 of 12 partitions have no leader and cannot be read or written. "+
 			"The other nodes are enough for an election, which takes longer on slow cards. "+
-			"Wait a moment; if it stays so, run: edgectl doctor",
-		"pi3 has been away for less than a minute.")
+			"Wait a moment; if it stays so, run: edgectl doctor")
 }
 
 func TestCluster_advisesARecoveryOnlyWhereNoElectionHelps(t *testing.T) {

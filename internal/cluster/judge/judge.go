@@ -2,9 +2,9 @@
 // collect the facts, call [Cluster], and select from its result. So they all use the same words and give the same
 // advice. The package has no clock and sends no request.
 //
-// For example, pi3 is not connected and two partitions have no leader. Cluster returns Leaderless, with the advice to
-// check pi3, and NodeAway for pi3. If pi1 reports that the old disk of pi3 waits, and lists pi3 in Explains, that
-// finding has the only advice: Leaderless has none, and NodeAway is left out.
+// For example, pi3 is not connected and two partitions have no leader. Cluster returns NodeAway, with the advice to
+// check pi3, and then Leaderless. If pi1 reports that the old disk of pi3 waits, and lists pi3 in Explains, that
+// finding comes first and has the only advice: Leaderless has none, and NodeAway is left out.
 //
 // Invariant: no finding advises starting a node whose absence another finding explains.
 package judge
@@ -50,33 +50,63 @@ func (f Facts) CheckedPair() wire.Pair {
 	return CheckPair(f.Status.Pair, f.Metadata.Nodes, f.descriptions())
 }
 
-// Cluster returns the findings of a cluster. Troubles that lose records or block writers come first. A check that has
-// passed may have a finding of severity OK.
+// Cluster returns the findings of a cluster. Troubles that lose records or block writers come first, and a cause comes
+// before its effects. A check that has passed may have a finding of severity OK.
 func Cluster(facts Facts) []finding.Finding {
 	c := newCluster(facts)
-	absent := slices.Concat(c.cutOffNodes(), c.leaderless(), c.awayNodes())
+	absent := slices.Concat(c.cutOffNodes(), c.awayNodes())
+	leaderless := c.leaderless()
 	// A node still does all its work while its list of devices is behind or its disk is low. So these findings neither
 	// explain a missing replica nor come before the failure of another node.
-	reported, behind := splitOff(c.runningNodes(), finding.DevicesBehind)
-	reported, lowDisks := splitOff(reported, finding.DiskLow)
-	network := slices.Concat(c.brokenLinks(), c.probes())
-	nodesAreWell := len(absent) == 0 && len(Troubles(reported)) == 0 && !slices.ContainsFunc(network, isCut)
+	reported, behind := splitOff(c.runningNodes(), hasCode(finding.DevicesBehind))
+	reported, lowDisks := splitOff(reported, hasCode(finding.DiskLow))
+	network, cuts := splitOff(slices.Concat(c.brokenLinks(), c.probes()), isCut)
+	nodesAreWell := len(slices.Concat(absent, leaderless, Troubles(reported), cuts)) == 0
+	reported, lostVotes := splitOff(reported, c.costsVote)
 	return slices.Concat(
-		c.pair(), absent, c.sharedAddress(), reported, behind, c.tooFewNodes(), c.metadataLeader(),
-		c.replication(nodesAreWell), network, lowDisks, c.openPorts(), c.backup(), c.zones(), c.nearLimits(),
+		c.pair(), absent, lostVotes, leaderless, c.sharedAddress(), reported, behind, cuts, c.tooFewNodes(),
+		c.metadataLeader(), c.replication(nodesAreWell), network, lowDisks, c.openPorts(), c.backup(), c.zones(),
+		c.nearLimits(),
 	)
 }
 
-// splitOff separates the findings with one code from the others.
-func splitOff(all []finding.Finding, code finding.Code) (others, withCode []finding.Finding) {
+// costsVote reports whether the trouble of a running node keeps a node out of elections. Such a trouble is a cause of
+// missing leaders. Other troubles, such as a certificate that expires soon, matter less than a missing leader.
+func (c *cluster) costsVote(f finding.Finding) bool {
+	if f.Code == finding.Damage { // The code also stands for damage that was repaired long ago.
+		return c.isDamaged(wire.Node{ID: f.Node})
+	}
+	return len(f.Explains) > 0 || f.Code == finding.NodeSilent || slices.Contains(outOfOrder, f.Code)
+}
+
+func hasCode(codes ...finding.Code) func(finding.Finding) bool {
+	return func(f finding.Finding) bool { return slices.Contains(codes, f.Code) }
+}
+
+// splitOff separates the findings that match from the others.
+func splitOff(all []finding.Finding, matches func(finding.Finding) bool) (others, matching []finding.Finding) {
 	for _, f := range all {
-		if f.Code == code {
-			withCode = append(withCode, f)
+		if matches(f) {
+			matching = append(matching, f)
 		} else {
 			others = append(others, f)
 		}
 	}
-	return others, withCode
+	return others, matching
+}
+
+// AdviseOnce returns the findings as people read them: of the findings that share a next step, only the first has the
+// step. Programs get the step with each finding, because they may select one.
+func AdviseOnce(all []finding.Finding) []finding.Finding {
+	shown := slices.Clone(all)
+	isSaid := map[string]bool{}
+	for i, f := range all {
+		if isSaid[f.Do] {
+			shown[i].Do = ""
+		}
+		isSaid[f.Do] = true
+	}
+	return shown
 }
 
 // Troubles returns the findings that are not OK. The result is never nil.

@@ -43,9 +43,10 @@ func failure(code finding.Code, what string, explains ...record.NodeID) []findin
 
 func TestCluster_advisesARecoveryWhileNothingExplainsTheAbsence(t *testing.T) {
 	wantSentences(t, threeNodes(wire.Status{Partitions: 2, Leaderless: 1}, wire.NodeDescription{}),
-		"1 of 2 partitions has no leader and cannot be read or written. Check that pi2 or pi3 is running and "+
-			"reachable. After a permanent loss, see: edgectl node recover --dry-run",
-		"pi2 has been away for less than a minute.", "pi3 has been away for less than a minute.")
+		"pi2 has been away for less than a minute. Check that pi2 or pi3 is running and reachable.",
+		"pi3 has been away for less than a minute. Check that pi2 or pi3 is running and reachable.",
+		"1 of 2 partitions has no leader and cannot be read or written. "+
+			"After a permanent loss, see: edgectl node recover --dry-run")
 }
 
 func TestCluster_givesAnExplainedAbsenceNoSecondAdvice(t *testing.T) {
@@ -58,15 +59,16 @@ func TestCluster_givesAnExplainedAbsenceNoSecondAdvice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			facts := threeNodes(st, d, wire.NodeDescription{})
-			wantSentences(t, facts, leaderless, "pi1: "+why)
+			wantSentences(t, facts, "pi1: "+why, leaderless)
 
 			// These are the facts of doctor, which asks and probes every node.
 			facts.Answers[2] = Answer{Probes: []wire.Reach{{Node: 3, Protocol: "native", Problem: "not ready"}}}
 			facts.Answers[3] = Answer{Err: context.DeadlineExceeded}
-			wantSentences(t, facts, leaderless, "pi1: "+why)
+			wantSentences(t, facts, "pi1: "+why, leaderless)
 
-			wantSentences(t, threeNodes(st, d), leaderless+" Check that pi2 is running and reachable.",
-				"pi2 has been away for less than a minute.", "pi1: "+why)
+			wantSentences(t, threeNodes(st, d),
+				"pi2 has been away for less than a minute. Check that pi2 is running and reachable.",
+				"pi1: "+why, leaderless)
 		})
 	}
 }
@@ -113,7 +115,8 @@ func TestCluster_advisesNoWaitingForCopiesAcrossACutLink(t *testing.T) {
 	second := wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 3}}}
 	third := wire.NodeDescription{Peers: []wire.PeerStatus{{ID: 2}}}
 	facts := threeNodes(wire.Status{Partitions: 1, UnderReplicated: 1}, wire.NodeDescription{}, second, third)
-	if got := sentences(facts); len(got) != 2 || !strings.Contains(got[0], "too few replicas in sync") {
+	got := sentences(facts)
+	if len(got) != 2 || !strings.Contains(got[0], "no connection") || !strings.Contains(got[1], "too few replicas") {
 		t.Errorf("%q", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"edged/internal/base/finding"
@@ -96,25 +97,46 @@ func Replaced(n wire.Node, nodes []wire.Node) (finding.Finding, bool) {
 func (c *cluster) awayNode(n wire.Node) finding.Finding {
 	f := finding.Finding{Code: finding.NodeAway, Node: n.ID, Severity: finding.Failure}
 	f.What = c.names.Of(n.ID) + " has been away" + sinceText(n.AwayMs) + "."
-	seen, do := diagnose(c.probesTo(n.ID))
-	if seen != "" {
+	if seen, do := diagnose(c.probesTo(n.ID)); seen != "" {
 		f.What += " " + seen
 		f.Do = do
 	}
-	pairWaits := c.Status.Pair.Text != "" && c.Status.MetadataLeader == record.NoNode
-	if c.Status.Leaderless > 0 || pairWaits {
-		return f // Records may depend on this node. The finding about the missing leader has the advice.
+	// The text about a pair comes first, and may have the advice already.
+	needsCheck := f.Do == "" && !advisesToCheck(c.Status.Pair, n)
+	if c.Status.Leaderless > 0 || c.Status.MetadataLeader == record.NoNode {
+		// Records may depend on this node. The finding about the missing leader says what to do after a loss.
+		if needsCheck {
+			f.Do = c.checkAwayNodes()
+		}
+		return f
 	}
 	f.What += " Nothing is lost."
-	f.Do = do + "; if it is permanently lost, run: edgectl node remove " + c.names.Argument(n.ID)
+	if needsCheck {
+		f.Do = "Check that it is running and reachable"
+	}
+	remove := "it is permanently lost, run: edgectl node remove " + c.names.Argument(n.ID)
+	if f.Do == "" {
+		f.Do = "If " + remove
+	} else {
+		f.Do += "; if " + remove
+	}
 	return f
 }
 
-// diagnose says what the probes show of a node that is away, and what to do. Without probes, seen is empty.
+// checkAwayNodes returns the one advice of all nodes that are away while a leader is missing.
+func (c *cluster) checkAwayNodes() string {
+	var names []string
+	for _, n := range c.nodesThatAre(away) {
+		names = append(names, c.names.Of(n.ID))
+	}
+	return "Check that " + strings.Join(names, " or ") + " is running and reachable."
+}
+
+// diagnose says what the probes show of a node that is away, and what to do. Without probes, both are empty.
 func diagnose(probes []wire.Reach) (seen, do string) {
 	switch {
 	case len(probes) == 0:
-		return "", "Check that it is running and reachable"
+		return "", ""
 	case slices.ContainsFunc(probes, func(r wire.Reach) bool { return r.Up }):
 		return "The machine accepts connections, but edged does not answer.",
 			"Type there: sudo systemctl restart edged. The log says more: journalctl -u edged"
@@ -162,6 +184,9 @@ func (c *cluster) reportOf(id record.NodeID) []finding.Finding {
 		*f = c.names.Named(*f)
 		if f.Do == "" {
 			f.Do = diskAdvice[f.Code]
+		}
+		if f.Do == finding.CheckOtherNodes && len(c.nodesThatAre(away)) > 0 {
+			f.Do = "" // The findings of the nodes that are away have this advice, with names.
 		}
 	}
 	return all

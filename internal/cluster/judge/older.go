@@ -36,6 +36,11 @@ func hasDamagedMetadata(d wire.NodeDescription) bool {
 	})
 }
 
+// advisesToCheck reports whether the text about a pair tells the owner to check a node. The advice has no field.
+func advisesToCheck(pair wire.Pair, n wire.Node) bool {
+	return strings.Contains(pair.Text, "running and reachable") && strings.Contains(pair.Text, n.Name+" ")
+}
+
 // causeOf returns why a probe has failed, or "" if that is not known. It reads the text only if the node sent no cause.
 func causeOf(r wire.Reach) finding.Cause {
 	switch {

@@ -101,9 +101,10 @@ func (c *cluster) isFull(n wire.Node) bool {
 	return c.Answers[n.ID].Description.Device.DiskLow || c.reports(n, finding.DiskFull)
 }
 
-func (c *cluster) isOutOfOrder(n wire.Node) bool {
-	return c.reports(n, finding.DiskStalled, finding.StorageFailed, finding.CannotServe, finding.Outdated)
-}
+// outOfOrder has the troubles with which a node runs and does no work.
+var outOfOrder = []finding.Code{finding.DiskStalled, finding.StorageFailed, finding.CannotServe, finding.Outdated}
+
+func (c *cluster) isOutOfOrder(n wire.Node) bool { return c.reports(n, outOfOrder...) }
 
 // isDamaged reports whether a replica of a node cannot vote. Its leader does not notice that while nothing is written.
 func (c *cluster) isDamaged(n wire.Node) bool {
@@ -119,8 +120,7 @@ func (c *cluster) isStopping(n wire.Node) bool {
 
 // reports says whether a node has a finding with one of the codes.
 func (c *cluster) reports(n wire.Node, codes ...finding.Code) bool {
-	hasCode := func(f finding.Finding) bool { return slices.Contains(codes, f.Code) }
-	return slices.ContainsFunc(c.Answers[n.ID].Description.Findings, hasCode)
+	return slices.ContainsFunc(c.Answers[n.ID].Description.Findings, hasCode(codes...))
 }
 
 // zones names the zones on which partitions depend, if a rebalance would mend that.

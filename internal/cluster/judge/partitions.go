@@ -3,7 +3,6 @@ package judge
 import (
 	"fmt"
 	"strconv"
-	"strings"
 
 	"edged/internal/base/finding"
 	"edged/record"
@@ -51,22 +50,15 @@ func (c *cluster) waitAdvice() string {
 // leaderAdvice returns the next step for a missing leader, or "" if the finding about its cause has that step. A
 // recovery gives up records, so it is advised only while neither an election nor another finding offers a way.
 func (c *cluster) leaderAdvice(onlyWaitsForElection bool) string {
-	var names []string
-	for _, n := range c.nodesThatAre(away) {
-		names = append(names, c.names.Of(n.ID))
-	}
-	if len(names) == 0 {
-		return c.waitAdvice()
-	}
-	check := "Check that " + strings.Join(names, " or ") + " is running and reachable."
 	switch {
+	case len(c.nodesThatAre(away)) == 0:
+		return c.waitAdvice()
 	case c.causeIsKnown() || c.pairHasAdvice():
-		return check
+		return ""
 	case onlyWaitsForElection:
-		const enough = " The other nodes are enough for an election, which takes longer on slow cards. "
-		return check + enough + c.waitAdvice()
+		return "The other nodes are enough for an election, which takes longer on slow cards. " + c.waitAdvice()
 	}
-	return check + " After a permanent loss, see: edgectl node recover --dry-run"
+	return "After a permanent loss, see: edgectl node recover --dry-run"
 }
 
 // replication returns the state of the replicas. It advises waiting only if nodesAreWell, because otherwise the copying
