@@ -39,6 +39,8 @@ const (
 type placedFinding struct {
 	finding.Finding
 	where string
+	// isJudged is true for a finding of package judge, and false for a check that only doctor makes.
+	isJudged bool
 }
 
 // findings collects them in order. names has the name of a node for each place that is one.
@@ -56,28 +58,26 @@ func (f *findings) add(check finding.Code, where string, verdict finding.Severit
 		do = ""
 	}
 	found := finding.Finding{Code: check, Node: record.NoNode, Severity: verdict, What: what, Do: do}
-	f.all = append(f.all, placedFinding{found, where})
+	f.all = append(f.all, placedFinding{Finding: found, where: where})
 }
 
-// addJudged adds the judge's findings about one node, or with record.NoNode those about the cluster. A trouble without
-// a next step of its own points to the events.
-func (f *findings) addJudged(judged []finding.Finding, node record.NodeID, where string, names nodeNames) {
-	seeEvents := "type: edgectl events"
-	if node != record.NoNode {
-		seeEvents += " " + names.Argument(node)
+// addJudged adds a finding of the judge. A trouble without a next step of its own points to the events, and so does a
+// trouble whose next step is doctor itself.
+func (f *findings) addJudged(x finding.Finding, where string, names nodeNames) {
+	if x.Code == finding.DiskLow {
+		return // checkDevice warns of that disk, from a tenth of free space on and with its figures.
 	}
-	for _, x := range judged {
-		if x.Node != node {
-			continue
-		}
-		if x.Code == finding.DiskLow {
-			continue // checkDevice warns of that disk, from a tenth of free space on and with its figures.
-		}
-		if x.Severity != verdictOK && x.Do == "" {
-			x.Do = seeEvents
-		}
-		f.all = append(f.all, placedFinding{x, where})
+	events := "edgectl events"
+	if x.Node != record.NoNode {
+		events += " " + names.Argument(x.Node)
 	}
+	if x.Severity != verdictOK && x.Do == "" {
+		x.Do = "type: " + events
+	}
+	if before, ok := strings.CutSuffix(x.Do, "run: edgectl doctor"); ok {
+		x.Do = before + "run: " + events
+	}
+	f.all = append(f.all, placedFinding{Finding: x, where: where, isJudged: true})
 }
 
 // checkNames has the check under which doctor lists a code of the judge. Other findings about a node are under "node".
@@ -119,10 +119,11 @@ func (x placedFinding) check() string {
 // errChecksFailed is the error of a doctor that has printed a failure.
 var errChecksFailed = errors.New("there are failures; they are listed above, with what to do")
 
-const doctorHelp = `A terminal shows the warnings and failures, and then counts the checks. A
-warning that many nodes or links share takes one line. --all shows each of
-those, and adds the checks that are ok, such as the nodes' addresses and what
-each port requires. A pipe and --json always get every check.
+const doctorHelp = `A terminal shows the failures and warnings, and then counts the checks. A
+cause comes before its effects, and lines that share an advice stand together
+above it. A warning that many nodes or links share takes one line. --all shows
+each of those, and adds the checks that are ok, such as the nodes' addresses and
+what each port requires. A pipe and --json always get every check.
 
 The exit code is 1 if there is a failure.`
 
@@ -150,10 +151,13 @@ func checkHere(c *cli.Context, f *findings) error {
 	}
 	m := machine{root: "/"}
 	m.check(f)
+	settings := readSettings(c.Context, c.String("config"), c.String("data-dir"))
+	m.checkMemoryIsKnown(f, settings)
+	checkClock(f, m.clock(), settings)
 	f.add("version", here, verdictOK, "edgectl "+thisBuild.Version, "")
 	dir := c.String("data-dir")
 	if !c.IsSet("data-dir") {
-		dir = dataDir(c.Context, c.String("config"), dir)
+		dir = cmp.Or(settings["data-dir"], dir)
 	}
 	checkDisk(f, m, dir, c.IsSet("data-dir") || dir != c.String("data-dir"))
 	crashFile, crashedAtMs := crash.Last(dir)
@@ -175,6 +179,7 @@ func runDoctor(c *cli.Context) error {
 			return err
 		}
 	}
+	f.putCausesFirst()
 	var err error
 	forTerminal := terminal.Shows(c.App.Writer) && !c.Bool("json")
 	if forTerminal {
@@ -201,7 +206,8 @@ func checkConfig(ctx context.Context, f *findings, file string, asked bool) {
 	}
 	program, err := edgedProgram()
 	if err != nil {
-		f.add("config", here, verdictWarning, file+" was not checked: edged is not installed here", "type: edged config validate --config "+file)
+		f.add("config", here, verdictWarning, file+" was not checked: edged is not installed here",
+			"put edged beside edgectl, or into a directory of $PATH")
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -231,24 +237,33 @@ func reportConfig(f *findings, file string, lines []string, err error) {
 // dataDir returns the data directory that the settings in a file name, as edged reads them. usual is the one that
 // systemd sets for a node whose settings name none.
 func dataDir(ctx context.Context, file, usual string) string {
+	return cmp.Or(readSettings(ctx, file, usual)["data-dir"], usual)
+}
+
+// localSettings has the settings of the node on this machine whose values are texts, by name.
+type localSettings map[string]string
+
+// readSettings returns the settings in a file as edged reads them, or none if edged is not installed. usualDir is the
+// data directory that systemd sets.
+func readSettings(ctx context.Context, file, usualDir string) localSettings {
 	program, err := edgedProgram()
 	if err != nil {
-		return usual
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, "config", "show", "--config", file)
-	cmd.Env = append(os.Environ(), "STATE_DIRECTORY="+usual)
+	cmd.Env = append(os.Environ(), "STATE_DIRECTORY="+usualDir)
 	out, _ := cmd.Output() // settings with faults are shown too
+	settings := localSettings{}
 	for line := range strings.Lines(string(out)) {
-		if value, ok := strings.CutPrefix(line, "data-dir = "); ok {
-			quoted, _ := strconv.QuotedPrefix(value)
-			if dir, err := strconv.Unquote(quoted); err == nil {
-				return dir
-			}
+		name, rest, _ := strings.Cut(line, " = ")
+		quoted, _ := strconv.QuotedPrefix(rest)
+		if value, err := strconv.Unquote(quoted); err == nil {
+			settings[name] = value
 		}
 	}
-	return usual
+	return settings
 }
 
 // edgedProgram returns the path of the edged beside this program, or of the one in $PATH.
@@ -326,11 +341,16 @@ func placeNames(nodes []wire.Node) map[string]string {
 	return places
 }
 
-// checkNodes lists the judge's findings about the cluster, and then all findings about each node.
+// checkNodes lists the judge's findings in the judge's order, and then doctor's own checks of each node.
 func checkNodes(f *findings, judged []finding.Finding, seen []nodeView, names nodeNames) {
-	f.addJudged(judged, record.NoNode, "cluster", names)
+	places := map[record.NodeID]string{record.NoNode: "cluster"}
 	for _, v := range seen {
-		f.addJudged(judged, v.node.ID, nodeName(v.node), names)
+		places[v.node.ID] = nodeName(v.node)
+	}
+	for _, x := range judged {
+		f.addJudged(x, places[x.Node], names)
+	}
+	for _, v := range seen {
 		v.check(f, names)
 	}
 }
@@ -448,7 +468,9 @@ func (v *nodeView) checkDevice(f *findings, where string) {
 	if d.MemoryUsed > d.MemoryBudget+d.MemoryBudget/4 {
 		verdict = verdictWarning
 	}
-	f.add("memory", where, verdict, fmt.Sprintf("%s of %s used (%s)", bytesText(d.MemoryUsed), bytesText(d.MemoryBudget), d.MemoryFrom), "raise memory-limit in the settings, or keep fewer partitions on the node")
+	used := fmt.Sprintf("%s of %s used (%s)", bytesText(d.MemoryUsed), bytesText(d.MemoryBudget), d.MemoryFrom)
+	f.add("memory", where, verdict, used,
+		"raise memory-limit in the settings and restart edged, or keep fewer partitions on the node")
 	switch low := d.DiskTotal > 0 && v.desc.DiskFree < d.DiskTotal/10; {
 	case d.DiskLow, d.DiskStalledMs > 0: // The judge has a finding about the disk.
 	case low:
@@ -461,19 +483,16 @@ func (v *nodeView) checkDevice(f *findings, where string) {
 	if d.WearDays >= 0 && d.WearDays < 365 {
 		verdict = verdictWarning
 	}
-	f.add("wear", where, verdict, wearText(d), "write larger batches, or use a card with a higher endurance")
+	f.add("wear", where, verdict, wearText(d), "write larger batches, which shows within a day; "+
+		"or copy the data without wear.json to a card with a higher endurance, and set card-tbw to that endurance")
 	if d.CardFlushesPerDay >= wearingFlushesPerDay {
 		what := fmt.Sprintf("the SD card got %d flushes a second during the last day, as with many QoS 1 messages; "+
 			"that can wear a card out within two years", d.CardFlushesPerDay/secondsPerDay)
 		f.add("flushes", where, verdictWarning, what,
-			"move the data to an SSD, or let a power cut cost the last second: "+
+			"move the data to an SSD, or let a power cut cost the last second, which shows within a day: "+
 				"edgectl topic alter mqtt --config durability=relaxed")
 	}
-	verdict = verdictOK
-	if !d.ClockTrusted {
-		verdict = verdictWarning
-	}
-	f.add("clock", where, verdict, d.Clock, syncClock)
+	checkNodeClock(f, where, d)
 }
 
 // checkMQTT reports what the MQTT ports require.
@@ -493,15 +512,18 @@ func (v *nodeView) checkMQTT(f *findings, where string) {
 // checkIdentities finds nodes that have the same name or address.
 func checkIdentities(f *findings, all []wire.Node, names nodeNames) {
 	byName, byAddr := map[string]wire.Node{}, map[string]wire.Node{}
+	const ifReplaced = "if one has replaced the other, type: edgectl node remove ID"
 	clean := true
 	for _, n := range all {
 		if other, ok := byAddr[n.Native]; ok && n.Native != "" {
 			clean = false
-			f.add("identity", nodeName(n), verdictFailure, "same address as "+names.of(other.ID)+": "+n.Native, "correct advertise in the settings of one of them; if one has replaced the other, type: edgectl node remove ID")
+			f.add("identity", nodeName(n), verdictFailure, "same address as "+names.of(other.ID)+": "+n.Native,
+				"correct advertise in the settings of one of them, and restart edged there; "+ifReplaced)
 		}
 		if other, ok := byName[n.Name]; ok && n.Name != "" {
 			clean = false
-			f.add("identity", nodeName(n), verdictWarning, "same name as node "+other.ID.String(), "change node-name in the settings of one of them; if one has replaced the other, type: edgectl node remove ID")
+			f.add("identity", nodeName(n), verdictWarning, "same name as node "+other.ID.String(),
+				"change node-name in the settings of one of them, and restart edged there; "+ifReplaced)
 		}
 		byName[n.Name], byAddr[n.Native] = n, n
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"edged/internal/base/finding"
@@ -45,7 +46,6 @@ func (m machine) kib(word string) int64 {
 func (m machine) check(f *findings) {
 	m.checkKernel(f)
 	m.checkMemory(f)
-	m.checkClock(f)
 	m.checkPower(f)
 }
 
@@ -63,8 +63,7 @@ func (m machine) checkKernel(f *findings) {
 func (m machine) checkMemory(f *findings) {
 	total, free := m.kib("MemTotal:")<<10, m.kib("MemAvailable:")<<10
 	if total == 0 {
-		f.add("memory", here, verdictWarning, "/proc/meminfo does not say how much there is", "set memory-limit in the settings")
-		return
+		return // checkMemoryIsKnown reports that.
 	}
 	text := fmt.Sprintf("%s, %s available", bytesText(total), bytesText(free))
 	if strings.Contains(m.text("proc/swaps"), "zram") {
@@ -80,25 +79,22 @@ func (m machine) checkMemory(f *findings) {
 	f.add("memory", here, verdict, text, "stop programs that use much memory, or lower memory-limit in the settings")
 }
 
-func (m machine) checkClock(f *findings) {
-	now := time.Now()
-	synchronised, err := clockSynchronised()
-	switch {
-	case now.Year() < 2025:
-		f.add("clock", here, verdictFailure, "wrong: "+now.Format(time.DateTime), syncClock)
-	case err != nil:
-		f.add("clock", here, verdictWarning, "the kernel does not say whether it is synchronised: "+err.Error(), "type: sudo edgectl doctor")
-	case !synchronised:
-		f.add("clock", here, verdictWarning, "not synchronised: "+now.Format(time.DateTime), syncClock)
+// checkMemoryIsKnown warns if neither the machine nor the settings say how much memory edged may use.
+func (m machine) checkMemoryIsKnown(f *findings, settings localSettings) {
+	const what = "/proc/meminfo does not say how much there is"
+	switch limit := settings["memory-limit"]; {
+	case m.kib("MemTotal:") > 0:
+	case limit != "":
+		f.add("memory", here, verdictOK, what+"; memory-limit is "+limit, "")
 	default:
-		f.add("clock", here, verdictOK, "synchronised: "+now.Format(time.DateTime), "")
+		f.add("memory", here, verdictWarning, what, "set memory-limit in the settings, and restart edged")
 	}
 }
 
-// What to do about a clock that no time server sets, and about a disk that is nearly full.
+// What to do about a disk that is nearly full, and about a disk that takes no writes.
 const (
-	syncClock = `set it: sudo timedatectl set-ntp true; if a battery keeps the time, put clock-trust = "always" into the settings`
-	freeSpace = judge.FreeSpace
+	freeSpace          = judge.FreeSpace
+	checkForCardErrors = "look for errors of the card with `dmesg`, then remount or replace it"
 )
 
 // checkPower checks the power supply and the temperature of a Raspberry Pi.
@@ -164,15 +160,17 @@ func checkMount(mt mount) (verdict finding.Severity, text, do string) {
 	case mt.fstype == "tmpfs", mt.fstype == "ramfs":
 		return verdictFailure, text + ": all data may be lost at the next boot", "put data-dir on a disk"
 	case has("ro"):
-		return verdictFailure, text + " is read-only", "look for errors of the card with `dmesg`, then remount or replace it"
+		return verdictFailure, text + " is read-only", checkForCardErrors
 	case slices.Contains([]string{"vfat", "exfat", "msdos", "ntfs", "ntfs3", "nfs", "nfs4", "cifs", "9p", "fuseblk"}, mt.fstype):
 		return verdictFailure, text + ": a power cut may destroy acknowledged records", "use ext4"
 	case has("data=writeback"), has("nobarrier"), has("barrier=0"):
-		return verdictFailure, text + ": its mount options let a power cut destroy acknowledged records", "remove data=writeback, nobarrier and barrier=0 from /etc/fstab"
+		return verdictFailure, text + ": its mount options let a power cut destroy acknowledged records",
+			"remove data=writeback, nobarrier and barrier=0 from /etc/fstab, and reboot"
 	case commit > 30:
-		return verdictWarning, fmt.Sprintf("%s has commit=%d", text, commit), "remove commit= from /etc/fstab: a power cut loses what other programs wrote in that time"
+		return verdictWarning, fmt.Sprintf("%s has commit=%d", text, commit),
+			"remove commit= from /etc/fstab, and reboot: a power cut loses what other programs wrote in that time"
 	case mt.fstype == "f2fs":
-		return verdictWarning, text, "ext4 is easier to repair after power cuts"
+		return verdictWarning, text, "use ext4, which is easier to repair after power cuts"
 	}
 	return verdictOK, text, ""
 }
@@ -277,7 +275,7 @@ const (
 func checkSync(f *findings, dir string) {
 	took, err := timeSyncs(dir)
 	if err != nil {
-		f.add("fsync", here, verdictWarning, "not measured: "+err.Error(), "type: sudo edgectl doctor")
+		f.add("fsync", here, verdictWarning, "not measured: "+err.Error(), unmeasuredAdvice(err))
 		return
 	}
 	slices.Sort(took)
@@ -291,6 +289,18 @@ func checkSync(f *findings, dir string) {
 	default:
 		f.add("fsync", here, verdictOK, text, "")
 	}
+}
+
+// unmeasuredAdvice returns the next step after the speed test has failed to write. Root's rights help only against a
+// missing permission.
+func unmeasuredAdvice(err error) string {
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return "type: sudo edgectl doctor"
+	case errors.Is(err, syscall.ENOSPC):
+		return freeSpace
+	}
+	return checkForCardErrors
 }
 
 func timeSyncs(dir string) ([]time.Duration, error) {

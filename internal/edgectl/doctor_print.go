@@ -77,13 +77,50 @@ func (f *findings) count(verdict finding.Severity) (n int) {
 	return n
 }
 
+// putCausesFirst sorts the checks. Those that are ok come first, so that the troubles end a long list. Then come the
+// failures, and then the warnings. Among each, this machine is first, because a node suffers from its machine. The
+// judge's findings follow in their order, which has causes before effects.
+func (f *findings) putCausesFirst() {
+	verdicts := []finding.Severity{verdictOK, verdictFailure, verdictWarning}
+	source := func(x placedFinding) int {
+		switch {
+		case x.where == here, x.Severity == verdictOK:
+			return 0
+		case x.isJudged:
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(f.all, func(a, b placedFinding) int {
+		byVerdict := cmp.Compare(slices.Index(verdicts, a.Severity), slices.Index(verdicts, b.Severity))
+		return cmp.Or(byVerdict, cmp.Compare(source(a), source(b)))
+	})
+}
+
+// tableOf returns the table of some checks. It has each advice once, below all rows that share the advice.
 func (f *findings) tableOf(rows []placedFinding) *table {
 	t := newTable("VERDICT", "CHECK", "WHERE", "FOUND")
-	for _, x := range rows {
-		t.row(string(x.Severity), x.check(), cmp.Or(f.names[x.where], x.where), x.What)
-		if x.Do != "" {
-			t.row("", "", "", "→ "+x.Do)
+	for _, group := range groupByAdvice(rows) {
+		for _, x := range group {
+			t.row(string(x.Severity), x.check(), cmp.Or(f.names[x.where], x.where), x.What)
+		}
+		if do := group[0].Do; do != "" {
+			t.row("", "", "", "→ "+do)
 		}
 	}
 	return t
+}
+
+// groupByAdvice gathers the rows that share an advice at the place of the first. A row without advice stays alone.
+func groupByAdvice(rows []placedFinding) (groups [][]placedFinding) {
+	indexOf := map[string]int{}
+	for _, x := range rows {
+		if i, isShared := indexOf[x.Do]; isShared && x.Do != "" {
+			groups[i] = append(groups[i], x)
+			continue
+		}
+		indexOf[x.Do] = len(groups)
+		groups = append(groups, []placedFinding{x})
+	}
+	return groups
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -135,7 +136,7 @@ func status(c *cli.Context) error {
 				disks, append([]string{}, node.Problems...), otherProblems(found, described, node.ID), found,
 				unfinished, backedUp, reaches, dead.Devices})
 		}
-		printHeadline(c, cl)
+		headline := printHeadline(c, cl)
 		names := namesOf(md.Nodes)
 		t := newTable("cluster", fmt.Sprintf("%s (%s)", orDash(st.Cluster), orDash(st.ClusterID)))
 		t.row("nodes", fmt.Sprintf("%d, %d alive", st.Nodes, st.NodesAlive))
@@ -147,7 +148,8 @@ func status(c *cli.Context) error {
 				t.row("away", names.of(n.ID))
 			}
 		}
-		if st.Pair.Text != "" {
+		pairIsHeadline := headline == st.Pair.Text // The text has its advice, which is said once.
+		if st.Pair.Text != "" && !pairIsHeadline {
 			t.row("two nodes", st.Pair.Text)
 		}
 		if st.Outlasts.Text != "" {
@@ -178,7 +180,7 @@ func status(c *cli.Context) error {
 				t.row("disk of "+names.of(d.Node), d.text())
 			}
 		}
-		problemRows(t, found, names, node.ID)
+		problemRows(t, found, names, node.ID, headline)
 		deadDeviceRows(t, dead)
 		err = t.print(c.App.Writer)
 		showFilling(ctx, c, cl, md)
@@ -186,16 +188,20 @@ func status(c *cli.Context) error {
 	})
 }
 
-// printHeadline prints the headline of the status page on a terminal. Without a report the table stands alone.
-func printHeadline(c *cli.Context, cl client.Admin) {
+// printHeadline prints the headline of the status page on a terminal, and returns what it has printed. Without a report
+// the table stands alone.
+func printHeadline(c *cli.Context, cl client.Admin) string {
 	if !terminal.Shows(c.App.Writer) {
-		return
+		return ""
 	}
 	ctx, cancel := requestContext(c)
 	defer cancel()
-	if report, err := lookAtSite(ctx, cl); err == nil {
-		_, _ = fmt.Fprintln(c.App.Writer, folded(report.Sentence, width(c.App.Writer)))
+	report, err := lookAtSite(ctx, cl)
+	if err != nil {
+		return ""
 	}
+	_, _ = fmt.Fprintln(c.App.Writer, folded(report.Sentence, width(c.App.Writer)))
+	return report.Sentence
 }
 
 // listedTopicCount counts topics as the page and topic list do, without the cluster's own. If the topics cannot be
@@ -214,25 +220,24 @@ var noProblemRow = []finding.Code{
 	finding.Pair, finding.NoMetadataLeader, finding.UnderReplicated, finding.InternalUnwell, finding.OpenPorts,
 }
 
-// problemRows adds the troubles of the cluster and of the node that answers, and then those of the other nodes. An
-// absent node has its row "away", and gets a row "advice" here.
-func problemRows(t *table, found []finding.Finding, names nodeNames, answering record.NodeID) {
-	var ofOthers []finding.Finding
-	for _, f := range found {
+// problemRows adds the troubles in the judge's order. An absent node has its row "away", and gets a row "advice" here.
+// No row repeats the advice of an earlier row, or of the headline.
+func problemRows(t *table, found []finding.Finding, names nodeNames, answering record.NodeID, headline string) {
+	hasNoRow := func(f finding.Finding) bool { return slices.Contains(noProblemRow, f.Code) }
+	for _, f := range judge.AdviseOnce(slices.DeleteFunc(slices.Clone(found), hasNoRow)) {
+		if strings.HasSuffix(headline, f.Do) {
+			f.Do = ""
+		}
 		switch {
 		case f.Code == finding.NodeAway, f.Code == finding.NodeCutOff:
 			t.row("advice", f.Line())
 		case f.Code == finding.NearLimit:
 			t.row("limit", f.Line())
-		case slices.Contains(noProblemRow, f.Code):
 		case f.Node == record.NoNode, f.Node == answering, f.Code == finding.NodeReplaced:
 			t.row("problem", f.Line())
 		default:
-			ofOthers = append(ofOthers, f)
+			t.row("problem of "+names.of(f.Node), f.Line())
 		}
-	}
-	for _, f := range ofOthers {
-		t.row("problem of "+names.of(f.Node), f.Line())
 	}
 }
 
