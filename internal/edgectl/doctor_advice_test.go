@@ -146,6 +146,20 @@ func TestDoctor_putsTheCauseFirstAndSaysEachAdviceOnce(t *testing.T) {
 	}
 }
 
+func TestDoctor_putsAWrongAdvertiseFirstOnlyIfProbesFail(t *testing.T) {
+	for failure, want := range map[finding.Code]finding.Code{
+		finding.Network: finding.Address, finding.DiskFull: finding.DiskFull,
+	} {
+		f := &findings{}
+		f.addJudged(finding.Failed(failure, "a failure", "mend the failure"), "1 pi1", nodeNames{})
+		f.add(finding.Address, "3 pi3", verdictWarning, "advertise leads elsewhere", "correct advertise")
+		f.putCausesFirst()
+		if got := f.all[0].Code; got != want {
+			t.Errorf("beside %s, the first check is %s", failure, got)
+		}
+	}
+}
+
 func TestStatus_putsTheCauseFirstAndSaysEachAdviceOnce(t *testing.T) {
 	st, md, seen := withTwoNodesAway()
 	found := judge.Troubles(judge.Cluster(doctorFacts(st, md, seen)))

@@ -9,8 +9,8 @@ import (
 	"edged/transport/wire"
 )
 
-// This file has doctor's checks of clocks. Only a running node knows whether it trusts its clock, because a flag may set
-// clock-trust. So the check of this machine warns only while no node has answered.
+// This file has doctor's checks of clocks. Only a running node knows whether it trusts its clock, because a flag may
+// set clock-trust. So the check of this machine warns only while no node has answered.
 
 const (
 	clockCheck = "clock"

@@ -81,19 +81,33 @@ func (f *findings) count(verdict finding.Severity) (n int) {
 // failures, and then the warnings. Among each, this machine is first, because a node suffers from its machine. The
 // judge's findings follow in their order, which has causes before effects.
 func (f *findings) putCausesFirst() {
-	verdicts := []finding.Severity{verdictOK, verdictFailure, verdictWarning}
+	const passed, causeOfFailures, failed, warned = 0, 1, 2, 3
+	probeHasFailed := slices.ContainsFunc(f.all, func(x placedFinding) bool {
+		return x.Code == finding.Network && x.Severity == verdictFailure
+	})
+	urgency := func(x placedFinding) int {
+		switch {
+		case x.Severity == verdictOK:
+			return passed
+		case x.Code == finding.Address && probeHasFailed:
+			return causeOfFailures // A doubtful advertise is only a warning, because it may be right behind NAT.
+		case x.Severity == verdictFailure:
+			return failed
+		}
+		return warned
+	}
+	const ofMachine, ofJudge, ofDoctor = 0, 1, 2
 	source := func(x placedFinding) int {
 		switch {
 		case x.where == here, x.Severity == verdictOK:
-			return 0
+			return ofMachine
 		case x.isJudged:
-			return 1
+			return ofJudge
 		}
-		return 2
+		return ofDoctor
 	}
 	slices.SortStableFunc(f.all, func(a, b placedFinding) int {
-		byVerdict := cmp.Compare(slices.Index(verdicts, a.Severity), slices.Index(verdicts, b.Severity))
-		return cmp.Or(byVerdict, cmp.Compare(source(a), source(b)))
+		return cmp.Or(cmp.Compare(urgency(a), urgency(b)), cmp.Compare(source(a), source(b)))
 	})
 }
 
