@@ -48,7 +48,8 @@ func (c Cluster) Open() []Warning {
 	if isOpen(Native) {
 		can = append(can, "take a backup", "remove nodes")
 	}
-	if isOpen(Nodes) && isOpen(Gossip) {
+	anyNodeMayJoin := isOpen(Nodes) && isOpen(Gossip)
+	if anyNodeMayJoin {
 		can = append(can, "add nodes")
 	}
 	if isOpen(Native) && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Paired }) {
@@ -66,7 +67,11 @@ func (c Cluster) Open() []Warning {
 			"it",
 			c.nameOf(c.Nodes[i]), c.Nodes[i].PublicAddress)
 	}
-	return []Warning{{OpenCluster, what, "to close the cluster, type: sudo edgectl user add NAME"}}
+	do := "to close the cluster, type: sudo edgectl user add NAME"
+	if anyNodeMayJoin && len(c.Nodes) > 1 { // Nodes that cannot prove to each other who they are refuse a first user.
+		do = "first give all nodes the same cluster-secret-file, and reload them; then, " + do
+	}
+	return []Warning{{OpenCluster, what, do}}
 }
 
 // sentence joins phrases with commas, and with "and" before the last.
