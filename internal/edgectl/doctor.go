@@ -512,24 +512,36 @@ func (v *nodeView) checkMQTT(f *findings, where string) {
 // checkIdentities finds nodes that have the same name or address.
 func checkIdentities(f *findings, all []wire.Node, names nodeNames) {
 	byName, byAddr := map[string]wire.Node{}, map[string]wire.Node{}
-	const ifReplaced = "if one has replaced the other, type: edgectl node remove ID"
 	clean := true
 	for _, n := range all {
 		if other, ok := byAddr[n.Native]; ok && n.Native != "" {
 			clean = false
 			f.add("identity", nodeName(n), verdictFailure, "same address as "+names.of(other.ID)+": "+n.Native,
-				"correct advertise in the settings of one of them, and restart edged there; "+ifReplaced)
+				identityAdvice(n, other, "correct advertise"))
 		}
 		if other, ok := byName[n.Name]; ok && n.Name != "" {
 			clean = false
 			f.add("identity", nodeName(n), verdictWarning, "same name as node "+other.ID.String(),
-				"change node-name in the settings of one of them, and restart edged there; "+ifReplaced)
+				identityAdvice(n, other, "change node-name"))
 		}
 		byName[n.Name], byAddr[n.Native] = n, n
 	}
 	if clean {
 		f.add("identity", "cluster", verdictOK, units.Count(len(all), "node")+", each with its own name and address", "")
 	}
+}
+
+// identityAdvice returns the next step for two nodes that share a name or an address. If one seems to have replaced the
+// other, the step is that of the judge, so that doctor says it once.
+func identityAdvice(a, b wire.Node, change string) string {
+	both := []wire.Node{a, b}
+	for _, n := range both {
+		if replaced, ok := judge.Replaced(n, both); ok {
+			return replaced.Do
+		}
+	}
+	return change + " in the settings of one of them, and restart edged there; " +
+		"if one has replaced the other, type: edgectl node remove ID"
 }
 
 // checkVersions names the versions of the nodes, and checks that they are the same.

@@ -160,6 +160,19 @@ func TestDoctor_putsAWrongAdvertiseFirstOnlyIfProbesFail(t *testing.T) {
 	}
 }
 
+func TestDoctor_advisesTheRemovalOfAReplacedNodeOnce(t *testing.T) {
+	seen := madeUpSite(1)
+	former := wire.Node{ID: 8, Name: seen[0].node.Name, Native: "10.0.0.8:7400"}
+	seen[0].node.Native = former.Native
+	seen = append(seen, nodeView{node: former, err: errors.New("away")})
+	md := wire.Metadata{Nodes: []wire.Node{seen[0].node, former}}
+	f := &findings{}
+	checkNodes(f, judge.Cluster(doctorFacts(wire.Status{}, md, seen)), seen, namesOf(md.Nodes))
+	checkIdentities(f, md.Nodes, namesOf(md.Nodes))
+	f.putCausesFirst()
+	wantOnceInOrder(t, shownOnTerminal(t, f, false), "is away", "same address", "same name as", "node remove")
+}
+
 func TestStatus_putsTheCauseFirstAndSaysEachAdviceOnce(t *testing.T) {
 	st, md, seen := withTwoNodesAway()
 	found := judge.Troubles(judge.Cluster(doctorFacts(st, md, seen)))
