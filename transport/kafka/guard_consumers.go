@@ -52,7 +52,8 @@ func (g consumerGuard) ConsumerHeartbeat(ctx context.Context, req reconcile.Requ
 	if !sent && req.Epoch > 0 && last.is(id) && last.policy != policy && policy.Closed() {
 		names = last.names // so that the subscription follows the rules, both ways
 	}
-	if req.Names = c.readable(req.ClientID, names); sent && len(names) > 0 && len(req.Names) == 0 {
+	req.Names = c.readable(req.ClientID, names)
+	if sent && len(names) > 0 && len(req.Names) == 0 {
 		return reconcile.Response{}, fmt.Errorf("%w: topic %.80q", kerr.TopicAuthorizationFailed, names[0])
 	}
 	if _, err := g.groups.onMember(ctx, id); err != nil {
