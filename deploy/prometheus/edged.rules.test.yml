@@ -305,13 +305,17 @@ tests:
         eval_time: 100m
         exp_samples:
           - {labels: '{instance="lost"}', value: 1}
-  - name: the unstored messages of a node of 0.10 are no limit, and those of a newer node hide no limit
+  - name: unstored messages are no limit, and hide no limit, also on a node of 0.10
     interval: 1m
     input_series:
       - {series: 'edged_limit_refusals_total{instance="0.10 in an outage"}', values: 0x15 50x5}
       - {series: 'edged_mqtt_unlogged_total{instance="0.10 in an outage"}', values: 0x15 50x5}
       - {series: 'edged_limit_refusals_total{instance="0.10 at a limit"}', values: 0x15 1x5}
       - {series: 'edged_mqtt_unlogged_total{instance="0.10 at a limit"}', values: 0x21}
+      - {series: 'edged_limit_refusals_total{instance="0.10 with both"}', values: 0x15 51x5}
+      - {series: 'edged_mqtt_unlogged_total{instance="0.10 with both"}', values: 0x15 50x5}
+      - {series: 'edged_limit_refusals_total{instance="0.10 after a limit"}', values: 7x15 57x5}
+      - {series: 'edged_mqtt_unlogged_total{instance="0.10 after a limit"}', values: 0x15 50x5}
       - {series: 'edged_limit_refusals_total{instance="both"}', values: 0x15 1x5}
       - {series: 'edged_mqtt_unlogged_total{instance="both"}', values: 0x15 50x5}
       - {series: 'edged_peers_away{instance="both"}', values: 0x21}
@@ -320,4 +324,5 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{instance="0.10 at a limit"}', value: 1}
+          - {labels: '{instance="0.10 with both"}', value: 1}
           - {labels: '{instance="both"}', value: 1}

@@ -255,9 +255,9 @@ groups:
         for: 30m
         labels: {severity: info}
         annotations:
-          summary: "clients keep asking {{ $labels.instance }} for partitions that it does not lead; edgectl refusals names the Kafka clients"
+          summary: "clients keep asking {{ $labels.instance }} for partitions that it does not lead; edgectl clients names the Kafka clients"
           condition: "For 30 minutes, clients have asked a node more than once a second for partitions that another node leads."
-          description: "Run `edgectl refusals` to see which Kafka client keeps asking the wrong node. Check that this client can reach the advertised address of every node."
+          description: "Run `edgectl clients` to see which Kafka client keeps asking the wrong node, and for which partition. Check that this client can reach the advertised address of every node."
       - alert: EdgedScrubOverdue
         expr: time() - (edged_scrub_completed_timestamp_seconds > 0) > 2 * (edged_scrub_period_seconds > 0)
         for: 1d
@@ -296,15 +296,18 @@ groups:
           summary: "clients of {{ $labels.instance }} lack a right or a sign-in; edgectl events names them"
           condition: "Within an hour, a node has refused more than five requests, because their clients lacked a permission or had not signed in."
           description: "Run `edgectl refusals` and `edgectl events` to see the clients and what they lack. If a client should have the permission, grant it with `edgectl acl allow`."
-      # A node of 0.10, which lacks edged_peers_away, also counts each unstored QoS 0 message as a refusal. The second
-      # line leaves those messages to EdgedMQTTMessagesUnlogged.
+      # A node of 0.10, which lacks edged_peers_away, also counts each unstored QoS 0 message as a refusal. So while
+      # such a node has unstored messages, the rule fires only if its other refusals have risen too.
       - alert: EdgedLimitReached
         expr: increase(edged_limit_refusals_total[10m]) > 0
-          unless (increase(edged_mqtt_unlogged_total[10m]) > 0 unless edged_peers_away offset 10m)
+          unless (increase(edged_mqtt_unlogged_total[10m]) > 0
+            unless edged_peers_away offset 10m
+            unless edged_limit_refusals_total - edged_mqtt_unlogged_total
+              > edged_limit_refusals_total offset 10m - edged_mqtt_unlogged_total offset 10m)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses requests at a limit; edgectl status says who fills it"
-          condition: "Within the last 10 minutes, a node has refused a request because of a limit, such as the number of connections or the size of a message. QoS 0 messages that a node cannot store in an outage fire `EdgedMQTTMessagesUnlogged` instead. Nodes of release 0.10 or older cannot tell the two apart, so while they fire that alert, they do not fire this alert."
+          condition: "Within the last 10 minutes, a node has refused a request because of a limit, such as the number of connections or the size of a message. QoS 0 messages that a node cannot store in an outage fire `EdgedMQTTMessagesUnlogged` instead."
           description: "Run `edgectl events`. Its events of the kind `limit` name the limit and the client. Fix that client, or raise the limit."
       - alert: EdgedConsumersFallBehind
         expr: min_over_time(edged_consumer_group_lag_records[1h]) > min_over_time(edged_consumer_group_lag_records[1h] offset 1h)
@@ -484,4 +487,4 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has answered Kafka clients with {{ $labels.error }} for an hour"
           condition: "For about an hour, a node has kept answering Kafka clients with the same error, which the label `error` names. Routine errors, such as `NOT_LEADER_OR_FOLLOWER`, do not count. Prometheus shows the alert as pending for 30 minutes before it fires."
-          description: "Run `edgectl refusals` and `edgectl events` to find the client, and look for the error's name in that client's log."
+          description: "Run `edgectl clients`, which shows each Kafka client's last error. If the error is a refusal, `edgectl refusals` gives the remedy."

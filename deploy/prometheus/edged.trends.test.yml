@@ -26,7 +26,7 @@ tests:
       - {series: 'edged_failed_sign_ins_total{job="good"}', values: 0x700 2x2199}
       - {series: 'edged_refusals_total{job="bad"}', values: 0+1x2900}
       - {series: 'edged_refusals_total{job="good"}', values: 0x700 2x2199}
-      - {series: 'edged_limit_refusals_total{job="bad"}', values: 0+1x2900}
+      - {series: 'edged_limit_refusals_total{job="bad"}', values: 0+2x2900}
       - {series: 'edged_limit_refusals_total{job="good"}', values: 7x2900}
       - {series: 'edged_consumer_group_lag_records{job="bad",group="g",topic="t"}', values: 0+1x2900}
       - {series: 'edged_consumer_group_lag_records{job="good",group="g",topic="t"}', values: &saw 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149 0+1x149}
