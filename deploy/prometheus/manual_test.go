@@ -29,7 +29,7 @@ If a condition says "since its start", the alert lasts until you restart that no
 | word | meaning |
 |---|---|
 | node | One machine that runs edged. It is both a Kafka broker and an MQTT broker. |
-| site | The nodes of one cluster. The rules assume that their targets in Prometheus differ only in the label ''instance''. |
+| site | The nodes of one cluster. Their targets in Prometheus must differ only in the label ''instance''. |
 | finding | A problem that a node has noticed. [Findings](findings.md) lists them all. |
 | upstream cluster | Another Kafka cluster, to which the site [forwards topics](upstream.md). |
 | bridge | The site's [connection to another MQTT broker](bridge.md). |

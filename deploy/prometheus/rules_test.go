@@ -21,7 +21,8 @@ var (
 	alertName = regexp.MustCompile(`\bEdged[A-Z]\w+`)
 	metric    = regexp.MustCompile(`\bedged_[a-z_]+`)
 	row       = regexp.MustCompile("(?m)^\\| `(edged_[a-z_]+)` \\|.*\\|(.*)\\|$")
-	alarming  = regexp.MustCompile(`(?i)\b(alerts?|alarming|attention|watch|above 0|rises|grows|lost|missing|dropped|twice)\b`)
+	alarming  = regexp.MustCompile(
+		`(?i)\b(alerts?|alarming|attention|watch|above 0|rises|grows|lost|missing|dropped|twice)\b`)
 )
 
 func read(t *testing.T, file string) string {
