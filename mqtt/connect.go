@@ -21,8 +21,6 @@ const (
 	connectTimeout = 10 * time.Second
 	// maxClientID bounds a client id, in bytes.
 	maxClientID = 256
-	// maxAliases bounds the topic aliases of MQTT 5 in each direction.
-	maxAliases = 16
 	// reclaimWithin is how long after CONNECT a claim is repeated that lost against another one. Later the client has
 	// probably given up, and the other claim is its next connection.
 	reclaimWithin = 2 * time.Second
@@ -78,12 +76,23 @@ func (c *conn) begin() error {
 	return err
 }
 
+// offer has the limits that the server sets for a connection.
+type offer struct {
+	largestPacket int    // in bytes
+	maxExpiry     uint32 // in seconds
+	aliases       uint16 // the highest topic alias that the client may use
+}
+
+func (s *Server) offer() offer {
+	return offer{largestPacket: s.LargestPacket(), maxExpiry: s.cfg.SessionExpiry, aliases: s.cfg.aliasLimit()}
+}
+
 // negotiate settles the terms of a CONNECT, and returns the CONNACK that states them.
-func negotiate(p *mqtt.Packet, me mqttstate.Owner, largestPacket int, maxExpiry uint32) (mqttsession.Terms, *mqtt.Packet, error) {
+func negotiate(p *mqtt.Packet, me mqttstate.Owner, o offer) (mqttsession.Terms, *mqtt.Packet, error) {
 	in, connack := p.Connect, &mqtt.Packet{Kind: mqtt.CONNACK}
 	t := mqttsession.Terms{
 		ID: in.ClientID, Owner: me, Version: in.Version, KeepAlive: time.Duration(in.KeepAlive) * time.Second * 3 / 2,
-		HasWill: in.Will != nil, Bridge: in.Bridge, Window: mqttsession.Window, MaxExpiry: maxExpiry,
+		HasWill: in.Will != nil, Bridge: in.Bridge, Window: mqttsession.Window, MaxExpiry: o.maxExpiry,
 	}
 	_, wantsAuth := p.Properties.Find(mqtt.AuthMethod)
 	switch {
@@ -102,21 +111,23 @@ func negotiate(p *mqtt.Packet, me mqttstate.Owner, largestPacket int, maxExpiry 
 	}
 	if t.Version == mqtt.V5 {
 		asked := p.Properties.Number(mqtt.SessionExpiry, 0)
-		if t.Expiry = min(asked, maxExpiry); t.Expiry != asked {
+		t.Expiry = min(asked, o.maxExpiry)
+		if t.Expiry != asked {
 			connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.SessionExpiry, Number: t.Expiry})
 		}
 		t.Window = int(min(mqttsession.Window, p.Properties.Number(mqtt.ReceiveMax, mqttsession.Window)))
 		t.MaxPacket = int(min(2*record.MaxDecompressed, p.Properties.Number(mqtt.MaximumPacketSize, 0)))
-		t.Aliases = int(min(maxAliases, p.Properties.Number(mqtt.TopicAliasMax, 0)))
+		t.Aliases = int(min(maxAliasesToClient, p.Properties.Number(mqtt.TopicAliasMax, 0)))
 		t.NoReasons = p.Properties.Number(mqtt.RequestProblemInfo, 1) == 0
 		connack.Properties = append(connack.Properties, mqtt.Value{ID: mqtt.ReceiveMax, Number: mqttsession.ReceiveMaximum},
-			mqtt.Value{ID: mqtt.MaximumPacketSize, Number: uint32(largestPacket)},
-			mqtt.Value{ID: mqtt.TopicAliasMax, Number: maxAliases})
+			mqtt.Value{ID: mqtt.MaximumPacketSize, Number: uint32(o.largestPacket)},
+			// A 0 is the standard's default, but without the property Paho for Java keeps its earlier number.
+			mqtt.Value{ID: mqtt.TopicAliasMax, Number: uint32(o.aliases)})
 		if t.MaxPacket > 0 && len(connack.Append(nil, t.Version)) > t.MaxPacket { // MQTT-3.1.2-24
 			return t, nil, &mqtt.Error{Code: mqtt.TooLarge, Text: "the client's Maximum Packet Size is too small for CONNACK"}
 		}
 	} else if !in.Clean {
-		t.Expiry = maxExpiry
+		t.Expiry = o.maxExpiry
 	}
 	t.Listed = in.ClientID != "" || t.Expiry > 0 || t.HasWill // else no other node needs to know of it
 	return t, connack, nil
@@ -144,7 +155,8 @@ func (c *conn) connect(p *mqtt.Packet) (err error) {
 	owner := mqttstate.Owner{Process: c.srv.self, Conn: c.srv.connCount.Add(1)}
 	asked, fixed := p.Connect.ClientID, c.identity.fixedID(p.Connect)
 	p.Connect.ClientID = cmp.Or(fixed, asked)
-	if c.s.Terms, connack, err = negotiate(p, owner, c.srv.LargestPacket(), c.srv.cfg.SessionExpiry); err != nil {
+	c.s.Terms, connack, err = negotiate(p, owner, c.srv.offer())
+	if err != nil {
 		c.srv.cfg.Desk.Refused(c.identity.Who, "may not connect by MQTT: %v", err)
 		return err
 	}

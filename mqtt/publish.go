@@ -80,7 +80,7 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 	srv := c.srv
 	srv.in.Add(1)
 	srv.traffic.payloadIn.Add(int64(len(packet.Payload)))
-	if err := c.resolveAlias(packet); err != nil {
+	if err := c.resolveAlias(packet, srv.cfg.aliasLimit()); err != nil {
 		return err
 	}
 	if packet.QoS > 0 {
@@ -220,31 +220,4 @@ func (s *Server) release(p *mqttsession.Publish) {
 		s.buffer.release(p.Writer.By.Holder(), p.Charged)
 	}
 	s.hub.reserved.release(p.Room)
-}
-
-// resolveAlias puts the topic in place of its alias.
-func (c *conn) resolveAlias(p *mqtt.Packet) error {
-	v, ok := p.Properties.Find(mqtt.TopicAlias)
-	if !ok {
-		if p.Topic == "" {
-			return &mqtt.Error{Code: mqtt.ProtocolError, Text: "a PUBLISH without a topic"}
-		}
-		return nil
-	}
-	alias := uint16(v.Number)
-	if alias == 0 || alias > maxAliases {
-		text := fmt.Sprintf("topic alias %d is outside the range of 1 to %d", alias, maxAliases)
-		return &mqtt.Error{Code: mqtt.BadAlias, Text: text}
-	}
-	if p.Topic == "" {
-		if p.Topic = c.aliases[alias]; p.Topic == "" {
-			return &mqtt.Error{Code: mqtt.ProtocolError, Text: fmt.Sprintf("topic alias %d has no topic yet", alias)}
-		}
-		return nil
-	}
-	if c.aliases == nil {
-		c.aliases = map[uint16]string{}
-	}
-	c.aliases[alias] = p.Topic
-	return nil
 }

@@ -14,7 +14,7 @@ import (
 func causeOfConnect(flags, payload string) refusals.Cause {
 	p, err := parseFromClient(byte(mqtt.CONNECT)<<4, []byte("\x00\x04MQTT\x04"+flags+"\x00\x3c"+payload), 0)
 	if err == nil {
-		_, _, err = negotiate(p, mqttstate.Owner{}, 1<<20, 0)
+		_, _, err = negotiate(p, mqttstate.Owner{}, offer{largestPacket: 1 << 20})
 	}
 	return causeOf(err, false)
 }

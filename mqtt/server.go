@@ -15,6 +15,7 @@
 //	departures.go            the end of a clean session without a will, which shares a later write
 //	resume.go                finds where its subscriptions go on
 //	publish.go, subscribe.go PUBLISH, SUBSCRIBE and UNSUBSCRIBE
+//	alias.go                 the topic aliases of a client
 //	park.go, output.go       reading and writing without a goroutine for each client; websocket.go
 //	appender.go              writes messages, search.go finds repeated ones, statewriter.go writes the state log
 //	large.go                 packets above 1 MiB
@@ -163,7 +164,9 @@ type Config struct {
 	MaxSessions, MaxFilters int
 	// SessionExpiry is how many seconds a session lasts at most without a connection. 0: 7 days.
 	SessionExpiry uint32
-	Logger        *slog.Logger
+	// TopicAliases is how many topic aliases a client of MQTT 5 may use, up to 65,535, or NoTopicAliases. 0: 16.
+	TopicAliases int
+	Logger       *slog.Logger
 }
 
 // Server serves the MQTT clients of a node. A node without clients runs one too, because it may lead the state log.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -77,7 +78,7 @@ func (f *mqttFront) openListeners(deps mqttDeps) (mqtt.Config, error) {
 		Packet: f.packetLimit(), LargestBatch: f.largestBatch,
 		SessionExpiry: f.cfg.MQTTSessionSeconds(), MaxSessions: f.cfg.MQTTMaxSessions, MaxFilters: f.cfg.MQTTMaxFilters,
 		Sessions: f.memory.mqttSessions, Conns: f.memory.mqttConns, Bytes: f.memory.mqtt, State: f.memory.mqttState,
-		Filters: f.memory.mqttFilters(),
+		Filters: f.memory.mqttFilters(), TopicAliases: cmp.Or(f.cfg.MQTTTopicAliases(), mqtt.NoTopicAliases),
 		Retained: mqtt.RetainedLimits{
 			Count: int64(f.cfg.MQTTMaxRetained), Bytes: f.cfg.MQTTRetainedBytes(), Index: f.memory.mqttTopics,
 		},

@@ -39,6 +39,7 @@ func (c Config) check() *validator {
 	v.mqtt()
 	v.mqttListeners()
 	v.mqttSessions()
+	v.mqttAliases()
 	v.origins()
 	v.upstream()
 	v.bridges()

@@ -109,6 +109,9 @@ type Config struct {
 	MQTTMaxSessions int `toml:"mqtt-max-sessions" value:"N" usage:"refuse a new persistent MQTT session when the cluster has this many"`
 	// MQTTMaxFilters bounds the subscriptions of one client.
 	MQTTMaxFilters int `toml:"mqtt-max-filters" value:"N" usage:"refuse a new subscription of an MQTT client that has this many"`
+	// MQTTMaxTopicAlias is how many topic aliases a client of MQTT 5 may use, up to 1,024. 0 means none in a Config
+	// that comes from Default or Load, and 16 in any other Config.
+	MQTTMaxTopicAlias int `toml:"mqtt-max-topic-alias" value:"N" usage:"most topic aliases that a client of MQTT 5 may use, up to 1024; 0 keeps Paho for Java out of a reconnect loop"` //nolint:lll // a tag cannot be wrapped
 	// MQTTMaxPacket is the size of the largest packet that MQTT clients may send. Empty is 4 MiB of payload.
 	MQTTMaxPacket string `toml:"mqtt-max-packet" value:"SIZE" usage:"largest packet that MQTT clients may send, up to 16MiB and at most 1/16 of the memory limit; if not set, 4MiB of payload"`
 	// MQTTUsers is a password file of mosquitto. Without it, any client may connect if the cluster has no users.
@@ -216,6 +219,8 @@ type Config struct {
 
 	// sources holds where each setting, by name, was set last; nil outside Load.
 	sources map[string]string
+	// beganAsDefault is true if the Config comes from Default, so that a 0 in place of a default is a choice.
+	beganAsDefault bool
 	// simulated is the data directory if it is not on the real disk; see WithSimulatedDataDir.
 	simulated *env.Dir
 }
@@ -262,6 +267,7 @@ func Default() Config {
 		MQTTSessionExpiry:    "7d",
 		MQTTMaxSessions:      20_000,
 		MQTTMaxFilters:       20_000,
+		MQTTMaxTopicAlias:    defaultTopicAliases,
 		ReplaceAfter:         "30m",
 		ScrubEvery:           "30d",
 		TLSRequire:           RequireTLS,
@@ -274,6 +280,7 @@ func Default() Config {
 		LogLevel:             "info",
 		LogFormat:            "text",
 		UpgradeFinishAfter:   "7d",
+		beganAsDefault:       true,
 	}
 }
 

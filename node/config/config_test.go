@@ -52,7 +52,8 @@ func TestDefault_isValidAndWhole(t *testing.T) {
 	if err := c.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	if len(Settings()) != reflect.TypeFor[Config]().NumField()-2 {
+	const unexportedFields = 3
+	if len(Settings()) != reflect.TypeFor[Config]().NumField()-unexportedFields {
 		t.Error("a field of Config has no toml tag")
 	}
 	for _, s := range Settings() {

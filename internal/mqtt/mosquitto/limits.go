@@ -36,6 +36,9 @@ func (p *planner) limits(n Needs) error {
 	if err := p.sessionExpiry(); err != nil {
 		return err
 	}
+	if err := p.topicAliases(); err != nil {
+		return err
+	}
 	count := func(name string, need, limit int) {
 		if need > limit/4*3 {
 			p.set(name, 2*need)

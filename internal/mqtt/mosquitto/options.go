@@ -18,8 +18,9 @@ var booleanOptions = strings.Fields(`allow_anonymous listener_allow_anonymous pe
 	use_identity_as_username use_subject_as_username use_username_as_clientid`)
 
 // globalOptions are read where they are used.
-var globalOptions = strings.Fields(`clientid_prefixes max_packet_size message_size_limit per_listener_settings
-	persistence persistence_file persistence_location persistent_client_expiration retained_persistence`)
+var globalOptions = strings.Fields(`clientid_prefixes max_packet_size max_topic_alias message_size_limit
+	per_listener_settings persistence persistence_file persistence_location persistent_client_expiration
+	retained_persistence`)
 
 // defaultListenerOptions make mosquitto open its default listener, if they stand before any listener of their file.
 var defaultListenerOptions = strings.Fields(`port bind_address cafile capath certfile keyfile crlfile ciphers psk_hint
@@ -34,7 +35,7 @@ var bridgeOptions = strings.Fields(`address addresses cleansession clientid idle
 // ignoredOptions are about mosquitto's own process, log and queues. Clients do not depend on them.
 var ignoredOptions = strings.Fields(`allow_duplicate_messages auth_plugin_deny_special_chars autosave_interval
 	autosave_on_changes connection_messages dhparamfile log_dest log_facility log_timestamp log_timestamp_format log_type
-	max_inflight_bytes max_inflight_messages max_queued_bytes max_queued_messages max_topic_alias memory_limit pid_file
+	max_inflight_bytes max_inflight_messages max_queued_bytes max_queued_messages memory_limit pid_file
 	protocol retry_interval set_tcp_nodelay store_clean_interval sys_interval user websockets_headers_size
 	websockets_log_level`)
 
