@@ -41,6 +41,7 @@ func (n *Node) findings() []finding.Finding {
 	for _, text := range n.problems.all() { // These are errors, each with its own next step.
 		l.fail(finding.General, text, "")
 	}
+	l.add(n.crashFindings()...)
 	l.add(n.bridges.Findings()...)
 	if err := n.failure(); err != nil {
 		l.fail(finding.StorageFailed, "storage failed: "+err.Error(), "check the disk")

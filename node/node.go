@@ -23,6 +23,7 @@ import (
 	"edged/internal/base/late"
 	"edged/internal/cloud/bridges"
 	"edged/internal/cloud/uplink"
+	"edged/internal/cluster/crashloop"
 	"edged/internal/cluster/discard"
 	"edged/internal/cluster/features"
 	"edged/internal/cluster/heal"
@@ -175,6 +176,7 @@ type Node struct {
 	janitor   janitor
 	forwarded late.Awaited // proposals that wait for the leader
 	health    health
+	run       crashloop.Run
 
 	zoneForecast atomic.Pointer[zoneForecast] // the latest that a status has made
 	shutdown     shutdownState
@@ -349,6 +351,7 @@ func (n *Node) openData() (err error) {
 		return err
 	}
 	n.useIdentity(ident)
+	n.beginRun()
 	n.openFeatures()
 	n.openBoard("")
 	dir := n.dataDir()
@@ -550,7 +553,9 @@ func (n *Node) Run(ctx context.Context) error {
 	case <-ctx.Done():
 	case <-n.ctx.Done(): // a fault stopped the node
 	}
-	return n.stop()
+	err := n.stop()
+	n.endRun(err)
+	return err
 }
 
 // stop undoes the start in the opposite order: give up the shared address, hand over, leave, answer the requests in
@@ -683,6 +688,7 @@ func (n *Node) handOver(h *partition.Host) {
 // closeOpened closes what a failed New has opened.
 func (n *Node) closeOpened() {
 	n.cancel()
+	n.endRun(nil) // A start that is refused is no crash.
 	if n.uplink != nil {
 		n.uplink.Close()
 	}

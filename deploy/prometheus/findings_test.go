@@ -24,6 +24,7 @@ var ownCodes = map[string]cover{
 	"certificate":       {alert: anyFinding},
 	"client_limit":      {alert: "EdgedLimitReached"},
 	"clone":             {alert: anyFinding},
+	"crash_loop":        {alert: anyFinding},
 	"damage":            {alert: anyFinding},
 	"devices_behind":    {reason: "The list catches up by itself."},
 	"disk_full":         {alert: "EdgedDiskFull"},

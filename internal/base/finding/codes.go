@@ -20,6 +20,7 @@ const (
 	Certificate     Code = "certificate"       // A certificate or a secret cannot be used, now or soon.
 	ClientLimit     Code = "client_limit"      // A client has met a limit.
 	Clone           Code = "clone"             // Another process has run under the identity of the node.
+	CrashLoop       Code = "crash_loop"        // The node has ended uncleanly 3 times in an hour of one boot.
 	Damage          Code = "damage"            // The store or a replica is damaged, or has been repaired.
 	DevicesBehind   Code = "devices_behind"    // The list of devices has been behind for 30 s.
 	DiskFull        Code = "disk_full"         // The disk has no room for records.

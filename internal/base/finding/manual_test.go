@@ -29,6 +29,8 @@ var remedies = map[Code]string{
 		"If the limit is a full disk, see `disk_full`.",
 	"clock_skew": "Connect both nodes to a [time server](board.md#clock).",
 	"clone":      "Stop the machine with the [copied card](repair.md#copied-or-restored-card).",
+	"crash_loop": "Read the [crash report](board.md#after-a-reboot) and the node's log. After a kill for lack of " +
+		"memory, lower [`memory-limit`](board.md#memory).",
 	"damage": "A cluster repairs itself. [Repair a single " +
 		"node](repair.md#a-single-nodes-data-is-damaged). Then replace the card.",
 	"depends_on_zone":  "Run `edgectl node rebalance`. See [what a site outlasts](operate.md#what-a-site-outlasts).",
