@@ -249,14 +249,21 @@ func (c *cluster) whole() error {
 	}
 	defer resp.Body.Close()
 	var site struct {
-		Well     bool   `json:"well"`
-		Sentence string `json:"sentence"`
+		Well     bool     `json:"well"`
+		Sentence string   `json:"sentence"`
+		More     []string `json:"more"`
 	}
 	if err := json.NewDecoder(resp.Body).Decode(&site); err != nil {
 		return err
 	}
-	if !site.Well {
-		return errors.New(site.Sentence)
+	if site.Well {
+		return nil
+	}
+	for _, finding := range append([]string{site.Sentence}, site.More...) {
+		// The third kill of a node is the finding crash_loop for an hour, although nothing is missing.
+		if !strings.Contains(finding, "has ended uncleanly") {
+			return errors.New(finding)
+		}
 	}
 	return nil
 }

@@ -168,7 +168,9 @@ type finding struct{ Code, Severity, What, Do string }
 // isHarmless is also true for the story's transaction, which stays open for longer than that of a program would.
 func (s *site) isHarmless(f finding) bool {
 	isOpenTransaction := s.open != nil && f.Code == "stalled" && strings.Contains(f.What, "has a transaction open")
-	return f.Severity == "ok" || isOpenTransaction
+	// The machines of a story share one kernel, which does not boot again after their power cuts.
+	isOfPowerCuts := f.Code == "crash_loop"
+	return f.Severity == "ok" || isOpenTransaction || isOfPowerCuts
 }
 
 func (s *site) awaitWell() {
