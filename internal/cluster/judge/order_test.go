@@ -41,9 +41,9 @@ func TestCluster_onlyTheCauseOfAMissingLeaderComesBeforeIt(t *testing.T) {
 func TestCluster_repeatsNoAdviceOfThePair(t *testing.T) {
 	const check = "is running and reachable"
 	for text, st := range map[string]wire.Status{
-		"pi2 waits for pi3. Check that pi3 " + check:      {Partitions: 1, Leaderless: 1, MetadataLeader: record.NoNode},
-		"The witness pi3 is away. Check that it " + check: {Partitions: 1, MetadataLeader: 1},
-		"pi2 goes on without pi3.":                        {Partitions: 1, Leaderless: 1, MetadataLeader: 1},
+		"pi2 waits. Check that pi3 " + check:  {Partitions: 1, Leaderless: 1, MetadataLeader: record.NoNode},
+		"pi3 is away. Check that it " + check: {Partitions: 1, MetadataLeader: 1},
+		"pi2 goes on without pi3.":            {Partitions: 1, Leaderless: 1, MetadataLeader: 1},
 	} {
 		st.Pair.Text = text
 		said := strings.Join(sentences(threeNodes(st, wire.NodeDescription{}, wire.NodeDescription{})), "\n")
