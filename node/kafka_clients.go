@@ -27,7 +27,7 @@ func (n *Node) listKafkaClients(
 	ctx context.Context, caller admin.Caller, req kafkaclients.Request,
 ) (kafkaclients.Listing, error) {
 	if err := refusals.CheckReader(caller.Reader()); err != nil {
-		return kafkaclients.Listing{}, fmt.Errorf("Kafka's clients need the rights of refusals: %w", err)
+		return kafkaclients.Listing{}, fmt.Errorf("this list needs the rights of refusals: %w", err)
 	}
 	if size := max(len(req.Search), len(req.Topic)); size > kafkaclients.MaxSearch {
 		const format = "%w: the search or topic has %d bytes; at most %d are allowed"

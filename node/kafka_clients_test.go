@@ -96,8 +96,9 @@ func TestKafkaClients_aRelayIsNoClient(t *testing.T) {
 			t.Fatalf("%+v", l)
 		}
 		c := l.Clients[0]
+		name := proxy.view.NodeText(proxy.view.Self())
 		expectText(t, "the client", fmt.Sprintln(c.Connections, c.Nodes, c.Writes, c.LastError.Text, c.LastError.Count),
-			fmt.Sprintln(1, []string{proxy.view.NodeText(proxy.view.Self())}, "[t] UNKNOWN_MEMBER_ID in Heartbeat", groups))
+			fmt.Sprintln(1, []string{name}, "[t] UNKNOWN_MEMBER_ID in Heartbeat", groups))
 	})
 }
 

@@ -16,8 +16,9 @@ func TestClients_listsBothProtocolsAndTheWritersOfATopic(t *testing.T) {
 	wantExit(t, "--json clients", 0, `{"kafka":[],"mqtt":[],"missing":[]}`)
 	wantExit(t, "topic create orders", 0, "")
 	connectDevice(t, n, "door", "ann").subscribe("hall/#")
+	bob := scram.Auth{User: "bob", Pass: "secret"}
 	producer, err := kgo.NewClient(kgo.SeedBrokers(n.addrs.Kafka), kgo.ClientID("till"+odd),
-		kgo.SoftwareNameAndVersion("cash", "1.2"), kgo.SASL(scram.Auth{User: "bob", Pass: "secret"}.AsSha256Mechanism()))
+		kgo.SoftwareNameAndVersion("cash", "1.2"), kgo.SASL(bob.AsSha256Mechanism()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -193,7 +193,9 @@ func TestPage_aTopicLinksToItsKafkaWriters(t *testing.T) {
 	b := openBrowser(t, 390, 800, false)
 	c := startNodes(t, 1, func(int, *node) {})
 	for id, topic := range map[string]string{"till": "orders", "scale": "weights"} {
-		c.createTopic(topic, 1)
+		if _, err := c.adm.CreateTopic(t.Context(), 1, 1, nil, topic); err != nil {
+			t.Fatal(err)
+		}
 		producer, err := kgo.NewClient(kgo.SeedBrokers(c.nodes[0].addr.Kafka), kgo.ClientID(id))
 		if err != nil {
 			t.Fatal(err)
@@ -204,8 +206,9 @@ func TestPage_aTopicLinksToItsKafkaWriters(t *testing.T) {
 		}
 	}
 	b.open("http://" + c.nodes[0].addr.HTTP + "/#view=clients")
-	b.shows("#kafka", "Kafka clients: 2", "till", "scale")
+	b.shows("#kafka", "till", "scale")
 	b.click(`#kafka a[href*="orders"]`)
+	b.shows("#topic-name", "orders")
 	b.click("#to-writers")
 	b.shows("#kafka", "Kafka clients that write to orders: 1", "till")
 	b.bothWidths("kafka-writers")

@@ -92,7 +92,7 @@ func coordinatorMoved(resp kmsg.Response) bool {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code:
 		return true
 	case kerr.CoordinatorLoadInProgress.Code:
-		// A member of the new protocol gets this code for as long as classic members remain. It retries at the same node.
+		// A member of the new protocol gets this code while classic members remain. It retries at the same node.
 		_, isOfNewMember := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
 		return !isOfNewMember
 	}
