@@ -40,7 +40,8 @@ func TestTopicAliases_aTrappedClientLeadsToTheSetting(t *testing.T) {
 		n := startListeners(t, func(*Config) {}, "tls=off")
 		for _, publish := range []string{repeatedByPaho, restoredByPaho} {
 			sendUntilClosed(t, connectMeter(t, n, 16), publish)
-			wantAdvice(t, n, "Set mqtt-max-topic-alias = 0 on every node, and restart the nodes. Then restart the client")
+			wantAdvice(t, n, "Set mqtt-max-topic-alias = 0 on every node, and restart the nodes. "+
+				"Then restart the client")
 		}
 	})
 }
