@@ -21,3 +21,22 @@ func TestOpen_advisesASecretOnlyWhereTheFirstUserNeedsOne(t *testing.T) {
 		}
 	}
 }
+
+func TestPlainPasswords_advisesCertificatesOnlyWhereRequireMakesNone(t *testing.T) {
+	unpaired := nodeWith(1, Needs{Password: true})
+	paired := unpaired
+	paired.Paired = true
+	for name, tt := range map[string]struct {
+		nodes             []Node
+		needsCertificates bool
+	}{
+		"one node":       {nodes: []Node{unpaired}},
+		"paired nodes":   {nodes: []Node{paired, paired, {State: Away}}},
+		"unpaired nodes": {nodes: []Node{unpaired, unpaired}, needsCertificates: true},
+	} {
+		do := Cluster{HasUsers: true, Nodes: tt.nodes}.plainPasswords()[0].Do
+		if strings.Contains(do, "cert --help") != tt.needsCertificates || !strings.Contains(do, "cert require tls") {
+			t.Errorf("%s: the advice is %q", name, do)
+		}
+	}
+}

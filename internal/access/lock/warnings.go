@@ -95,7 +95,12 @@ func (c Cluster) plainPasswords() []Warning {
 	names := distinct(plain, func(p nodePort) string { return p.Protocol + " " + numberOf(p) })
 	what := fmt.Sprintf("passwords can cross the network without TLS, to %s on %s",
 		list(names), list(distinct(plain, nodeOf)))
-	return []Warning{{PlainPasswords, what, requireTLS + "; an mqtt-listener with tls=off or tls=optional is exempt"}}
+	do := requireTLS + "; an mqtt-listener with tls=off or tls=optional is exempt"
+	isUnpaired := func(n Node) bool { return n.State == Running && !n.Paired }
+	if len(c.Nodes) > 1 && slices.ContainsFunc(c.Nodes, isUnpaired) { // The command makes no certificate for them.
+		do = "first give each node a certificate, if it has none: `edgectl cert --help` says how; then, " + do
+	}
+	return []Warning{{PlainPasswords, what, do}}
 }
 
 // least returns what every port of a protocol requires on a node. It returns false if other machines reach none.
