@@ -346,10 +346,10 @@ func (p *produceOp) answerPartition(topic string, out *kmsg.ProduceResponseTopic
 	p.noteLeaderError(topic, out.Partition, r.Err)
 	p.listTopic(topic, r.Err)
 	if r.Err != nil {
+		p.conn.countRefusal(p.clientID, refusals.OfBatch(topic, out.Partition, r.Err))
 		if errors.Is(r.Err, record.ErrInvalidRequest) { // of a batch, once its topic's settings are known
 			r.Err = fmt.Errorf("%w: %w", kerr.InvalidRecord, r.Err)
 		}
-		p.conn.countRefusal(p.clientID, refusals.OfBatch(topic, out.Partition, r.Err))
 		part := ""
 		if errors.Is(r.Err, errNotAdded) {
 			part = "transactional"

@@ -78,8 +78,7 @@ func (q *call) countMarked(err error) {
 
 // countDenial counts a missing right.
 func (c *conn) countDenial(client string, op rights.Operation, on rights.Resource) {
-	// A user has one line for all missing rights. Tools ask these questions unbidden and go on without the answers, so
-	// their line would overwrite the real cause.
+	// Tools ask these questions unbidden and go on without the answers, so their line would hide the real cause.
 	describes := op == rights.Describe || op == rights.DescribeConfigs
 	isAboutCluster := on.Kind == rights.Cluster || (on.Kind == rights.Topic && isProbedByTools(on.Name))
 	if describes && isAboutCluster {

@@ -95,7 +95,9 @@ func (q *call) listTopic(topic string, err error) {
 // listError notes the code that the client is sent for an error.
 func (q *call) listError(sent *kerr.Error, at place, cause error) {
 	isStepOfJoin := sent == kerr.MemberIDRequired || sent == kerr.RebalanceInProgress
-	if q.row == nil || isStepOfJoin {
+	// Java's tools describe a group by the new protocol first, and by the classic protocol after this code.
+	isStepOfDescribe := sent == kerr.GroupIDNotFound && q.key == int16(kmsg.ConsumerGroupDescribe)
+	if q.row == nil || isStepOfJoin || isStepOfDescribe {
 		return
 	}
 	f := kafkaclients.Failure{Code: sent.Message, Request: q.api.name, Topic: at.topic, Partition: at.partition}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 )
 
 const (
@@ -117,5 +118,14 @@ func (t *Table) mostDispensable() int {
 	return victim
 }
 
-// cut returns the start of a name, without a copy.
-func cut(name string) string { return name[:min(len(name), maxNameBytes)] }
+// cut returns the start of a name, without a copy. It splits no character of UTF-8.
+func cut(name string) string {
+	if len(name) <= maxNameBytes {
+		return name
+	}
+	end := maxNameBytes
+	for end > maxNameBytes-utf8.UTFMax && !utf8.RuneStart(name[end]) {
+		end--
+	}
+	return name[:end]
+}

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxLines bounds the lines of a table, and maxPerAddress those of one address.
+	// maxLines bounds the lines of a table, and maxPerAddress those of one address and protocol.
 	maxLines      = 256
 	maxPerAddress = 16
 	// maxNameBytes and maxReasonBytes bound the texts of a line.
@@ -45,7 +45,7 @@ func (t *Table) Add(r Refusal, now time.Time) {
 	found.Last = now
 	t.rows = append(t.rows, found)
 	if found.Count == 1 {
-		t.trim(r.Address)
+		t.trim(r)
 	}
 }
 
@@ -65,23 +65,33 @@ func (w *row) counts(r Refusal) bool {
 	if w.Address != r.Address || w.Kind != r.Kind || w.Protocol != r.Protocol || w.User != r.User {
 		return false
 	}
+	// A Kafka tool that looks at a topic is refused like a producer. Its refusal must not replace the producer's.
+	if r.Protocol == Kafka && r.User != "" && r.Kind == Right {
+		return w.Reason == r.Reason
+	}
 	// Many clients make up a new id for each attempt, and a password or a rule is the user's.
 	isAboutUser := r.User != "" && (r.Kind == Password || r.Kind == Right)
 	return isAboutUser || w.Client == r.Client
 }
 
-// trim restores the bounds after an address has got a new row.
-func (t *Table) trim(address string) {
+// trim restores the bounds after a refusal has got a new row. An address gives up the oldest row of its most frequent
+// kind, so a program that repeats one mistake under new ids hides no other mistake of its machine.
+func (t *Table) trim(added Refusal) {
+	isOwn := func(w *row) bool { return w.Address == added.Address && w.Protocol == added.Protocol }
 	own := 0
+	mostOfKind := 0
+	ofKind := map[Kind]int{}
 	for _, w := range t.rows {
-		if w.Address == address {
+		if isOwn(w) {
 			own++
+			ofKind[w.Kind]++
+			mostOfKind = max(mostOfKind, ofKind[w.Kind])
 		}
 	}
 	var victim int
 	switch {
 	case own > maxPerAddress:
-		victim = slices.IndexFunc(t.rows, func(w *row) bool { return w.Address == address })
+		victim = slices.IndexFunc(t.rows, func(w *row) bool { return isOwn(w) && ofKind[w.Kind] == mostOfKind })
 	case len(t.rows) > maxLines:
 		victim = t.mostDispensable()
 	default:
@@ -93,12 +103,16 @@ func (t *Table) trim(address string) {
 // mostDispensable returns the index of the row that a full table drops. An IPv6 network may be a whole site or one
 // machine, so such a network may use free room, but gives up its surplus before any other network loses a row.
 func (t *Table) mostDispensable() int {
-	sizes := make(map[string]int, len(t.rows))
+	type source struct {
+		network  string
+		protocol Protocol
+	}
+	sizes := make(map[source]int, len(t.rows))
 	for _, w := range t.rows {
-		sizes[w.network]++
+		sizes[source{w.network, w.Protocol}]++
 	}
 	const oldest = 0
-	surplus := slices.IndexFunc(t.rows, func(w *row) bool { return sizes[w.network] > maxPerAddress })
+	surplus := slices.IndexFunc(t.rows, func(w *row) bool { return sizes[source{w.network, w.Protocol}] > maxPerAddress })
 	return max(surplus, oldest)
 }
 

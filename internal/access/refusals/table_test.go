@@ -2,6 +2,7 @@ package refusals
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -68,5 +69,40 @@ func TestTable_dropsTheOldestLineWhenFull(t *testing.T) {
 	}
 	if len(table.rows) != maxLines || linesOf(&table, "10.0.0.0") != 0 {
 		t.Errorf("the lines are %+v", table.Lines(start))
+	}
+}
+
+func TestTable_keepsOtherCausesOfAMachineThroughAFloodOfKafkaIDs(t *testing.T) {
+	const address = "10.0.0.7"
+	var table Table
+	now := time.Now()
+	for i := range maxPerAddress {
+		table.Add(Refusal{Protocol: MQTT, Kind: Malformed, Address: address, Client: fmt.Sprint("sensor", i)}, now)
+	}
+	table.Add(Refusal{Protocol: Kafka, Kind: Password, Address: address, User: "till"}, now)
+	for i := range 100 {
+		table.Add(Refusal{Protocol: Kafka, Kind: UnknownTopic, Address: address, Client: fmt.Sprint("job", i)}, now)
+	}
+	got := map[Kind]int{}
+	for _, line := range table.Lines(now) {
+		got[line.Kind]++
+	}
+	want := map[Kind]int{Malformed: maxPerAddress, Password: 1, UnknownTopic: maxPerAddress - 1}
+	if !maps.Equal(got, want) {
+		t.Errorf("the lines by kind are %v, not %v", got, want)
+	}
+}
+
+func TestTable_keepsEachMissingRightOfAKafkaUser(t *testing.T) {
+	var table Table
+	now := time.Now()
+	for i, reason := range []string{"may not write orders", "may not write orders", "may not use group billing"} {
+		r := Cause{Kind: Right, Reason: reason}.Of("10.0.0.7", "till", fmt.Sprint("id", i))
+		r.Protocol = Kafka
+		table.Add(r, now)
+	}
+	lines := table.Lines(now)
+	if len(lines) != 2 || lines[1].Reason != "may not write orders" || lines[1].Count != 2 {
+		t.Errorf("the lines are %+v", lines)
 	}
 }
