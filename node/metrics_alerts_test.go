@@ -46,7 +46,7 @@ func TestMetrics_theUnstoredMessagesOfAnOutageAreNoRefusalsAtALimit(t *testing.T
 		n := nodes[0]
 		s := &sensor{id: "camera", qos: 1}
 		noErrors(t, s.connect(n.Addrs().MQTT))
-		defer s.nc.Close()
+		defer func() { _ = s.nc.Close() }()
 		noErrors(t, s.publish("door", "The log topic exists.", 1, false))
 		nodes[1].die()
 		nodes[2].die()
