@@ -128,7 +128,8 @@ func (f failure) isChosen() bool {
 }
 
 // TestFindsLeader measures for how long clients with their default settings pause when a node fails, and counts every
-// record. It prints the tables of docs/reference/not-the-leader.md. FAILURE selects rows by a part of their names.
+// record. It prints the tables of not-the-leader.md and performance.md in docs/reference. FAILURE selects rows by a
+// part of their names.
 func TestFindsLeader(t *testing.T) {
 	if ownRow != "" {
 		failures[slices.IndexFunc(failures, func(f failure) bool { return f.name == ownRow })].run(t)
