@@ -49,7 +49,7 @@ func TestPage_firstChart(t *testing.T) {
 		b.open("http://" + c.nodes[0].addr.HTTP + "/#topic=mqtt&key=" + key)
 		b.shows("#key-name", key)
 		b.shows("figure", readings)
-		b.equals(`document.querySelectorAll(".plot .x").length > 0`, "true")
+		b.equals(countOf(".plot .x")+" >= 2", "true")
 		b.bothWidths("first-" + key)
 	}
 	const fillsTheWidth = `document.querySelector(".plot .mean").getBBox().width > 900`
@@ -60,7 +60,8 @@ func TestPage_firstChart(t *testing.T) {
 	for key, readings := range map[string]string{"hour": "720 readings", "old": "3 readings"} {
 		open(key, readings)
 		b.equals(fillsTheWidth, "true")
-		b.equals(markedRange, "undefined")
+		b.equals(markedRange, "dates")
+		b.shows("#period", "–")
 	}
 	send("burst", time.Second, 20*time.Millisecond, 21, 22.5, 22)
 	open("burst", "3 readings")
@@ -70,9 +71,10 @@ func TestPage_firstChart(t *testing.T) {
 	for key, readings := range map[string]string{"busy": "readings", "year": " 1 reading", "door": " 3 readings"} {
 		open(key, readings)
 		b.equals(markedRange, "day")
+		b.equals(textsOf("#period"), "")
 	}
 	open("ended", " 5 readings")
-	b.equals(markedRange, "undefined")
+	b.equals(markedRange, "dates")
 
 	open("two", "21 to 22.5 2 readings")
 	b.equals(fillsTheWidth, "true")

@@ -225,7 +225,7 @@ func TestPage_folds(t *testing.T) {
 	b.equals(countOf("#lists li"), "7")
 	b.equals(countOf("#lists li button"), "0")
 	b.click("[data-id=late] a")
-	b.shows("#device", "This device is late", "Its values are old")
+	b.shows("#key-facts", "This device is late", "Its values are old")
 	b.equals(`[...document.querySelectorAll("#device :is(button, summary)")].some(e => e.checkVisibility())`, "false")
 }
 

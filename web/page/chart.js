@@ -60,19 +60,29 @@ function clockTicks(first, length) {
 
 // times returns [time, label] at round times of the browser's zone. With bars, the label of a day is at its noon.
 function times(from, to, bars) {
-  const isMoment = to - from < 1.5 * second, middle = (from + to) / 2;
-  if (isMoment) return [[middle, new Date(middle).toLocaleTimeString()]];
   const days = (to - from) / day, first = new Date(from), y = first.getFullYear(), m = first.getMonth(), d = first.getDate(), out = [];
   const [at, format] =
     days > 800 ? [i => new Date(y + i * Math.ceil(days / 2200), 0), {year: "numeric"}] :
     days > 90 ? [i => new Date(y, i * Math.ceil(days / 185)), {month: "short"}] :
-    days > 2 || bars ? [i => new Date(y, m, d + i * (days < 9 ? 1 : Math.ceil(days / 5)), bars ? 12 : 0),
+    days > (bars ? 1.5 : 2) ? [i => new Date(y, m, d + i * (days < 9 ? 1 : Math.ceil(days / 5)), bars ? 12 : 0),
       days < 9 ? {weekday: "short"} : {day: "numeric", month: "short"}] :
     clockTicks(first, to - from);
   for (let i = 0, t; (t = at(i)) <= to; i++) {
     if (t >= from) out.push([+t, t.toLocaleString([], days > 90 && !t.getMonth() ? {year: "numeric"} : format)]);
   }
-  return out;
+  const hasRoom = ([t, text]) => (t - from) / (to - from) < (text.length > 8 ? .9 : .94);
+  const round = out.filter(hasRoom);
+  return round.length >= 2 ? round : quarters(from, to - from);
+}
+
+// quarters labels the first and the third quarter of a range that has fewer than two round times.
+function quarters(from, length) {
+  const format = {hour: "numeric", minute: "2-digit"};
+  if (length > day) format.weekday = "short";
+  if (length < hour) format.second = "2-digit";
+  if (length < 4 * second) format.fractionalSecondDigits = 3;
+  const label = t => [t, new Date(Math.round(t)).toLocaleString([], format)];
+  return [label(from + length / 4), label(from + length * 3 / 4)];
 }
 
 function figure(v, decimals) {
@@ -164,9 +174,7 @@ export class Chart {
     }
     const label = (text, cls, side, at) => { const e = make("span", text, cls); e.style[side] = 100 * at / size + "%"; return e };
     const values = all.map(v => label(this.words[v] ?? figure(v, this.decimals), "y", "top", this.y(v)));
-    const hasRoom = ([t, text]) => this.x(t) < (text.length > 8 ? .9 : .96) * size;
-    this.labels.replaceChildren(...values,
-      ...ticks.filter(hasRoom).map(([t, text]) => label(text, "x", "left", this.x(t))));
+    this.labels.replaceChildren(...values, ...ticks.map(([t, text]) => label(text, "x", "left", this.x(t))));
     this.plot.style.setProperty("--gutter", Math.max(4, ...values.map(e => e.textContent.length)) * .48 + .3 + "rem");
     this.point(this.time);
   }

@@ -1,4 +1,4 @@
-// The top of a device's own view: how the device is watched, and the form with the owner's choices.
+// The part of a device's own view that says how the device is watched, and has the form with the owner's choices.
 import {$, make, setChildren, setText, unmarked} from "./text.js";
 import {choose, forget, inUnits, isSameValue, lastSeen, listing, watch, watchButton} from "./devices.js";
 
@@ -22,9 +22,9 @@ export function showDevice(d) {
   }
   device = d;
   $("device").hidden = !d;
+  setText($("key-dead"), d?.dead ? "This device is dead: " + d.why + "." : "");
+  setText($("key-doubt"), d ? doubt(d) : "");
   if (!d) return;
-  setText($("key-dead"), d.dead ? "This device is dead: " + d.why + "." : "");
-  setText($("key-doubt"), doubt(d));
   setText($("key-watch"), d.watch ? sentence(d.watched ? "watched: " + d.watch : d.watch) : "");
   setChildren($("key-offer"), watchButton(d));
   $("choices").hidden = !listing.may_change;

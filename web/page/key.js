@@ -9,7 +9,7 @@ import {Chart} from "./chart.js";
 const ranges = new Map([["hour", 1], ["day", 24], ["week", 168], ["month", 720], ["year", 8760]]); // in hours
 const csvSteps = new Map([["hour", 1], ["day", 24], ["month", 744]]); // in hours
 const mostFields = 60, mostMessages = 10, mostSiblings = 20;
-const hour = 3600e3, day = 24 * hour;
+const minute = 60e3, hour = 60 * minute, day = 24 * hour;
 const tz = Intl.DateTimeFormat().resolvedOptions().timeZone;
 let view = null, entry = null, drawn = null, days = null, listed = null;
 const charts = new Map();
@@ -50,14 +50,17 @@ $("dates").onsubmit = e => {
   location.hash = during({from, to});
 };
 
-// offerRanges links the ranges. None is marked while the charts fit the readings.
+// offerRanges links the ranges, and marks the range that is drawn. Charts that fit the readings name their dates.
 function offerRanges() {
   const shown = view.fitted ?? {from: Date.now() - lengthInHours() * hour, to: Date.now()};
   const dates = {from: view.from ?? date(shown.from), to: view.to ?? date(shown.to)};
+  const marked = view.fitted ? "dates" : view.range;
+  const stamp = new Intl.DateTimeFormat([], {dateStyle: "medium", timeStyle: "short"});
+  setText($("period"), view.fitted ? stamp.formatRange(shown.from, shown.to) : "");
   setChildren($("ranges"), [...ranges.keys(), "dates"].map(range => {
     const a = make("a", range);
     a.href = during(range === "dates" ? dates : {range});
-    a.setAttribute("aria-current", range === view.range && view.chosen);
+    a.setAttribute("aria-current", range === marked);
     return a;
   }));
   for (const end in dates) $(end).value = dates[end];
@@ -181,17 +184,15 @@ async function findExtent(signal) {
 function axis(data) {
   if (!view.fitted || data !== drawn) return {from: data.from, to: data.to};
   const [from, to] = hasMany(data) ? [data.from, data.to] : [view.fitted.from, view.fitted.to - 1];
-  const margin = (to - from) / 25 || 1;
+  const margin = (to - from) / 25 || minute;
   return {from: from - margin, to: to + margin};
 }
 
 function legend() {
   if (!charts.size) return "No readings in this range.";
-  const stamp = new Intl.DateTimeFormat([], {dateStyle: "medium", timeStyle: "short"});
-  const period = view.fitted ? stamp.formatRange(view.fitted.from, view.fitted.to) + ". " : "";
-  if (!hasMany(drawn)) return period + "The readings are drawn as they were sent.";
+  if (!hasMany(drawn)) return "The readings are drawn as they were sent.";
   const step = drawn.step_ms < 1000 ? drawn.step_ms + " ms" : duration(drawn.step_ms);
-  return period + "A curve is the mean of each " + step + ", in a band from least to most.";
+  return "A curve is the mean of each " + step + ", in a band from least to most.";
 }
 
 // chartPoll repeats update, which reads a series and keeps the answer.
