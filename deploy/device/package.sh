@@ -3,10 +3,13 @@
 
 # first_guide types the commands of docs/start.md. Its first block builds the package on another machine.
 first_guide() {
-	cp /kit/edged_*.deb /home/pi/
+	cp /kit/edged_*.deb /home/pi/edged.deb
+	# The commands must leave an older package in the same folder alone.
+	cp /kit/old.deb /home/pi/edged_0.9.0_arm64.deb
 	expect "the page has the blocks that this check knows" "$(grep -c '^```' /kit/start.md)" 10
 	type_in < <(block start.md 2; block start.md 3; block start.md 4)
 	expect "the output is that of the page" "$said" "$(block start.md 5)"
+	expect "the new package is installed" "$(dpkg-query -W -f '${Version}' edged)" "$(dpkg-deb -f /kit/new.deb Version)"
 	type_in <<<"edgectl devices"
 	expect "the device is listed" "$said" "*home/hall*"
 	local phone=(from eth0 curl -sS --resolve pi1.local:7480:192.168.1.1)
@@ -14,7 +17,7 @@ first_guide() {
 	expect "and the chart" "$("${phone[@]}" 'http://pi1.local:7480/topics/mqtt/series?key=home/hall/temperature&from=-1h')" \
 		"*22.5*"
 	as_pi "edgectl doctor"
-	rm /home/pi/edged_*.deb
+	rm /home/pi/edged*.deb
 }
 
 upgrade() {
