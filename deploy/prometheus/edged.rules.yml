@@ -64,7 +64,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees {{ if $value }}{{ $value }}{{ else }}internal{{ end }} partitions that take no records: too many of their nodes are away, or an election does not end"
-          condition: "Some partitions have had no leader for 1 minute, so clients can neither write to them nor read from them. The alert's value is their number, as `edgectl status` shows it. That number leaves out edged's internal partitions, so it is 0 if only those lack a leader."
+          condition: "Some partitions have had no leader for 1 minute, so clients can neither write to them nor read from them. The alert's value is their number, as `edgectl status` shows it. That number leaves out edged's internal partitions, so the value is 0 if only internal partitions lack a leader."
           description: "Run `edgectl status`, and start the nodes that it shows as away. If a majority of the nodes is gone for good, run `edgectl node recover --dry-run`, which shows how the remaining nodes could continue."
       - alert: EdgedUnderReplicated
         expr: edged_under_replicated > 0
@@ -90,7 +90,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not connected with all other nodes of its cluster"
-          condition: "For 10 minutes, a node has had no connection to another node of its cluster. A node that you have removed does not count. Only nodes of release 0.10 or older still fire the alert after a removal, for about 50 minutes."
+          condition: "For 10 minutes, a node has had no connection to another node of its cluster. A node that you have removed does not count."
           description: "Run `edgectl status` to see which node is missing, and check that node's power and network. If the node is gone for good, remove it with `edgectl node remove NODE`."
       - alert: EdgedLinkPauses
         expr: edged_pausing_links > 0
@@ -191,7 +191,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} deletes nothing by age, because its clock is not synchronised"
-          condition: "For 30 minutes, a node has had no sign that its clock is right. Until it has, retention deletes no records by their age."
+          condition: "For 30 minutes, a node has had no sign that its clock is right. Until the node trusts its clock, retention deletes no records by their age."
           description: "Connect the machine to a time server, and check the result with `timedatectl`. If the clock is kept right in another way, such as by GPS, set `clock-trust` to `always`."
       - alert: EdgedCertificateEnds
         expr: edged_certificate_expiry_timestamp_seconds - time() < edged_certificate_warning_seconds
@@ -248,7 +248,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} starts elections although no node was lost: a bad network or a slow card"
-          condition: "Partitions keep electing new leaders, although no node has crashed or disconnected. The alert fires 5 minutes after a node has started, within one hour, more than twice as many elections as it has replicas. Planned changes of leader alone do not fire it."
+          condition: "Partitions keep electing new leaders, although no node has crashed or disconnected. The rule counts the elections that a node has started within one hour. The alert fires when, for 5 minutes, that count has been more than twice the number of the node's replicas. Planned changes of leader alone do not fire it."
           description: "Run `edgectl doctor`, which tests the network between the nodes and shows slow disks. Connect the nodes by cable, or replace the slow SD card."
       - alert: EdgedClientsRedirected
         expr: rate(edged_redirects_total[10m]) > 1
@@ -323,8 +323,8 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.instance }} cannot tell the lag of some groups: a leader is away or of an older release"
-          condition: "For 10 minutes, a node has not known the lag of some consumer groups, because a partition's leader is down or runs an older release."
-          description: "Run `edgectl status`, and start the node that it shows as away. If all nodes run, upgrade the older nodes."
+          condition: "For 10 minutes, a node has not known the lag of some consumer groups, because a partition's leader has not answered."
+          description: "Run `edgectl status`, and start the node that it shows as away. If all nodes run, check with `edgectl upgrade` that they run the same release."
       - alert: EdgedSeriesOmitted
         expr: edged_omitted_series > 0
         for: 1h
@@ -354,7 +354,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "records on {{ $labels.instance }} have waited for compaction for days; edgectl status says why"
-          condition: "On a node, the records that wait for log compaction have been piling up for days. The alert fires when each day's lowest backlog has exceeded that of the day before for 1 day."
+          condition: "On a node, the records that wait for log compaction have been piling up for days. The rule compares the lowest backlog of the last day with that of the day before, and fires when the backlog has been higher for 1 day."
           description: "Run `edgectl status` to see whether compaction is stalled. Check the free space too: to be compacted, a partition needs as much free space as its own size."
       - alert: EdgedClockJumps
         expr: increase(edged_clock_steps_total[1h]) > 0 and edged_clock_steps_total > 1
@@ -393,7 +393,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "the MQTT bridge {{ $labels.bridge }} keeps repeating messages although it seems connected"
-          condition: "An MQTT bridge keeps sending or receiving messages that may be duplicates, although it seems to stay connected. The alert fires 1 hour after that has happened in two hours in a row."
+          condition: "An MQTT bridge keeps sending or receiving messages that may be duplicates, although it seems to stay connected. The alert fires when such messages have appeared in two hours in a row, and that has held for 1 hour."
           description: "Run `edgectl events --all`, and look for short breaks of the bridge's connection. Check that no other client uses the bridge's client id at the remote broker."
       - alert: EdgedBridgeMessagesSetAside
         expr: edged_bridge_set_aside_total > 0

@@ -10,10 +10,10 @@ import (
 
 // The codes of the warnings. Scripts read them.
 const (
-	OpenCluster    finding.Code = "open_cluster"    // Other machines reach a cluster without users.
+	OpenCluster    finding.Code = "open_cluster"    // The cluster has no users, and other machines can reach it.
 	PlainPasswords finding.Code = "plain_passwords" // A port takes passwords from other machines without TLS.
-	Weaker         finding.Code = "lock_differs"    // A node requires less than another node.
-	Unknown        finding.Code = "lock_unknown"    // A node has not described its ports.
+	Weaker         finding.Code = "lock_differs"    // One node requires less security of clients than another node.
+	Unknown        finding.Code = "lock_unknown"    // A node has not reported what its ports require.
 )
 
 // Warning is a gap in the lock, and the step that closes it.

@@ -31,10 +31,10 @@ var remedies = map[Code]string{
 	"clone":      "Stop the machine with the [copied card](repair.md#copied-or-restored-card).",
 	"crash_loop": "Read the [crash report](board.md#after-a-reboot) and the node's log. After a kill for lack of " +
 		"memory, lower [`memory-limit`](board.md#memory).",
-	"damage": "A cluster repairs itself. [Repair a single " +
-		"node](repair.md#a-single-nodes-data-is-damaged). Then replace the card.",
+	"damage": "A cluster repairs itself, but you must [repair a single " +
+		"node](repair.md#a-single-nodes-data-is-damaged) yourself. In both cases, replace the card afterwards.",
 	"depends_on_zone":  "Run `edgectl node rebalance`. See [what a site outlasts](operate.md#what-a-site-outlasts).",
-	"devices_behind":   "[Wait](devices.md#limits-and-corner-cases).",
+	"devices_behind":   "Wait until the node has [read the messages](devices.md#limits-and-corner-cases).",
 	"disk_full":        "[Free space](board.md#disk-space), or lower a size limit.",
 	"disk_lost_writes": "Replace the card.",
 	"disk_low":         "[Free space](board.md#disk-space).",
@@ -42,16 +42,16 @@ var remedies = map[Code]string{
 	"disk_volatile":    "Set `data-dir` to a directory on a disk.",
 	"foreign_cluster":  "Give one cluster another name, or pair the node with the cluster that you keep.",
 	"general":          "Read the text, and see [the messages](repair.md#messages).",
-	"gossip":           "Compare `cluster` and the cluster secret of the nodes.",
+	"gossip":           "Check that all nodes have the same setting `cluster` and the same cluster secret.",
 	"history": "Start all nodes. If the finding stays, see [old " +
 		"cards](repair.md#copied-or-restored-card).",
 	"internal_unwell": "Start the nodes that are away.",
 	"leaderless": "Start the nodes that are away, and wait for the election. If most replicas are gone, " +
 		"[recover](operate.md#the-majority-is-lost).",
-	"leaders_flap": "Check its card or cable. The finding ends after 15 quiet minutes.",
-	"link_flaps":   "Check its cable or Wi-Fi.",
+	"leaders_flap": "Check that node's card or cable. The finding ends after 15 minutes without another loss.",
+	"link_flaps":   "Check that node's cable or Wi-Fi.",
 	"lock_differs": "Give all nodes the same security settings.",
-	"lock_unknown": "Start or upgrade that node.",
+	"lock_unknown": "Start that node. If the node runs already, [upgrade](upgrade.md) it.",
 	"lockout": "Start the nodes that are away, so that the [removal](security.md#a-stolen-node) can " +
 		"end.",
 	"loss": "Read [`edgectl losses`](metrics.md#losses), and raise the retention. " +
@@ -63,7 +63,7 @@ var remedies = map[Code]string{
 	"no_effect": "[Correct the setting](security.md#see-the-lock), and run `sudo edged reload`.",
 	"no_metadata_leader": "Start a majority of the nodes, and wait for the election. If most nodes are gone, " +
 		"[recover](operate.md#the-majority-is-lost).",
-	"node_away":     "Check its power and its network. If it is gone, [remove it](operate.md#a-node-is-lost).",
+	"node_away":     "Check the node's power and network. If it is gone, [remove it](operate.md#a-node-is-lost).",
 	"node_cut_off":  "Check the network between the two nodes.",
 	"node_replaced": "Run `edgectl node remove` with the id of the former node.",
 	"node_silent":   "If that lasts, read `journalctl -u edged` on that node.",
@@ -76,9 +76,10 @@ var remedies = map[Code]string{
 	"plain_passwords": "[Require TLS](security.md#encrypt-with-tls).",
 	"retention_early": "[Choose a size limit](mqtt.md#keep-messages-longer) yourself, or use a larger disk.",
 	"shared_moves":    "Connect the nodes by cable, because Wi-Fi loses multicast.",
-	"shared": "If several nodes hold it, let VRRP pass between them. If none does, look for another machine with " +
-		"[the address or its router id](operate.md#one-address-for-sensors).",
-	"split":            "[Choose the side](operate.md#a-cluster-runs-twice) that goes on.",
+	"shared": "If several nodes hold the address, allow VRRP between them in the firewall. If no node holds the " +
+		"address, look for another machine that uses [the address or its router " +
+		"id](operate.md#one-address-for-sensors). If a node has no network for the address, bring that network up.",
+	"split":            "[Choose the side](operate.md#a-cluster-runs-twice) that should continue.",
 	"stalled":          "Remove the cause that the text names. The node keeps trying.",
 	"storage_failed":   "Check the disk, and restart the node.",
 	"stranded_records": "[Put the records back](backup.md#put-records-back).",
@@ -89,9 +90,12 @@ var remedies = map[Code]string{
 const pageHead = `<!-- A test of internal/base/finding makes this page from the code; make docs writes it. -->
 # Findings
 
-A *finding* is a trouble that the page, ` + "`edgectl status`, `top` and `doctor` show. With `--json`" + `, each has a
-code, which keeps its meaning in later releases. The text of a finding says more than this table, so read it first.
-Doctor also has checks that are not listed here, such as of its own machine and of settings that differ among the nodes.
+A *finding* is a problem that the page, ` + "`edgectl status`, `top` and `doctor` show. With `--json`" + `, each
+finding has a code, which keeps its meaning in later releases. Read the finding's own text first, because that text says
+more than this table.
+
+Doctor also runs checks that are not listed here. For example, doctor checks the machine that it runs on, and looks for
+settings that differ between the nodes.
 
 | code | meaning | what to do |
 |---|---|---|
