@@ -18,34 +18,42 @@ import (
 const pageHead = `<!-- A test of internal/base/limits makes this page from the code; make docs writes it. -->
 # Limits of a site
 
-From 80 % of a limit on what a site stores, the page, ''edgectl status'', ''top'' and ''doctor'' show the
-[finding](findings.md) ''near_limit''. The [gauge](metrics.md) ''edged_limit_used_ratio'' has each share, and the alert
-''EdgedLimitNear'' fires after ten minutes.
+A site can store only so many retained messages, sessions, groups, topics and users. When 80 % of a limit is used, the
+page, ''edgectl status'', ''top'' and ''doctor'' show the [finding](findings.md) ''near_limit''. After ten minutes,
+the alert ''EdgedLimitNear'' fires too. The [gauge](metrics.md) ''edged_limit_used_ratio'' shows how much of each
+limit is used.
 
-A healthy site may stay at 80 %. So the finding changes no exit code, ''well'' stays true in JSON, and the row of
-''edgectl status'' begins with ''limit'', not with ''problem''.
+A healthy site may stay at 80 %, so the finding does not count as a problem. It changes no exit code, and ''well'' stays
+true in JSON. In ''edgectl status'', its row begins with ''limit'', not with ''problem''.
 
-| label ''limit'' | what it counts | limit | at 100 % | what makes room |
+| the gauge's label ''limit'' | what it counts | limit | at 100 % | what makes room |
 |---|---|---|---|---|
 `
 
 const pageFoot = `
 ## Where 100 % is
 
-A share counts from where refusals can begin. It may exceed 100 %, because a reserve remains for other clients, or for
-topics that you create yourself.
+100 % is the point at which a node can begin to refuse requests. That point may lie below the limit in the table,
+because the node keeps a reserve for other clients, or for topics that you create yourself. So the gauge can show more
+than 100 %.
 
-- Groups and their offsets count against seven eighths of the limit, which is
-  [what one client may fill](kafka.md#limits). The memory for MQTT sessions has such a part too.
-- With ''kafka-auto-create'', topics, partitions and replicas count up to where auto-creation stops: 400 below the
-  limit, less what the nodes may create at once. The cluster's own topics count too.
-- Users and rules count against the limits in the table, to which a cluster grows by itself.
-- A request that needs more than the free room is refused before 100 %, such as a large message or a topic with many
-  partitions.
-- Nodes may differ in their settings, memory and coordinators. The finding and the alert follow the fullest node.
+| limit on | 100 % is |
+|---|---|
+| groups and their offsets | seven eighths of the limit, which is [what one client may fill](kafka.md#limits) |
+| the memory for MQTT sessions | [the part that one client may fill](board.md#memory) |
+| topics, partitions and replicas | the limit; with ''kafka-auto-create'', the point where auto-creation stops |
+| users and rules | the limit; a cluster with a lower limit raises it by itself when it needs the room |
 
-Connections, and stores that forget old entries in place of refusing new ones, have no warning. A node of 0.10 reports
-no share, and ''edgectl'' of 0.10 shows no warning.
+- Auto-creation stops 400 below the limit, and a little earlier to leave room for what the nodes may create at the
+  same moment.
+- The cluster's own topics count towards the limits too.
+- A request that needs more than the remaining room is refused before 100 %. Examples are a large message, or a topic
+  with many partitions.
+- Nodes may differ in their settings, their memory and the groups that they coordinate. The finding and the alert
+  report the node that is closest to its limit.
+
+There is no warning for the limits on connections. Nor is there a warning for a store that makes room by forgetting old
+entries, and so refuses nothing.
 `
 
 var thousands = regexp.MustCompile(`(\d)(\d{3})$`)
