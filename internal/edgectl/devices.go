@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	devicesHelp = `Each row ends with how the device is watched. Only a watched device can be dead,
-which raises the alarm. "late" is a guess, and "old" values may no longer be true.`
+	devicesHelp = `STATE is "watched" or "unwatched" while a device sends. Only a watched device can be
+"dead", which raises the alarm. "late" is a guess, and "old" values may no longer be true.
+"edgectl devices describe" says how a device is watched, or why it is not.`
 	devicesBehind  = "the node has not read all messages yet, so more devices may be dead"
 	devicesLeftOut = "some devices or their names are left out: " +
 		"there are too many MQTT topics, or a topic or a discovery message is too long"
@@ -134,11 +135,15 @@ func deviceState(d devices.Device) string {
 		return "old"
 	case d.NotHeard:
 		return "unheard"
+	case d.Watched:
+		return "watched"
+	case d.Watch == "": // An older node does not say whether it watches the device.
+		return "-"
 	}
-	return "-"
+	return "unwatched"
 }
 
-// summaryText returns a device's main values, or what is wrong with the device, and then how it is watched.
+// summaryText returns a device's main values, or what is wrong with the device.
 // Only in a complete list do old values show that the device is silent.
 func summaryText(d devices.Device, isComplete bool) string {
 	if d.Dead {
@@ -156,11 +161,7 @@ func summaryText(d devices.Device, isComplete bool) string {
 		}
 		text = prefix + text
 	}
-	text = cmp.Or(d.Why, text)
-	if d.Watch == "" {
-		return text
-	}
-	return strings.TrimSpace(text + " (" + d.Watch + ")")
+	return cmp.Or(d.Why, text)
 }
 
 func mainValuesOf(d devices.Device) []devices.Value {
