@@ -28,7 +28,9 @@ function say(state, [sentence, advice], cluster = {}) {
 }
 
 // The nodes may be well while a smoke detector has fired.
-const aboutNodes = sentence => sentence.replace(/^All is well\b/, "The nodes are well");
+const aboutNodes = sentence => sentence
+  .replace(/^All is well: 1 node,/, "The node is well:")
+  .replace(/^All is well\b/, "The nodes are well");
 
 // The node records each refusal, so the page asks for the cluster only until the first.
 let seesCluster = true, hasAsked = false;
@@ -40,7 +42,7 @@ async function ask() {
   try {
     r = await get(seesCluster ? "api/cluster" : "topics");
   } catch {
-    return "This node does not answer. Look at its power and its network; the other nodes have the same page.";
+    return "This node does not answer. Look at its power and its network; any other node has the same page.";
   }
   const c = await r.json();
   hasAsked = true;
