@@ -22,6 +22,10 @@ const (
 	dayMs         = 24 * summary.Hour
 	// seriesInterval is the time between two checks of the rights, and two lines, while a chart is read.
 	seriesInterval = time.Second
+	// curveStep asks for hours from what is stored already. It is a step and no parameter of its own, because a node of
+	// release 0.10 refuses an unknown step, but would ignore a parameter and write. A shared address may move to such a
+	// node while the page is open.
+	curveStep = "curve"
 )
 
 // withTopic answers that the topic is unknown, or the cluster unreachable, before next looks at the request. The
@@ -77,7 +81,11 @@ func (s *Server) series(w http.ResponseWriter, r *http.Request) {
 		x.writeWithin(responseTimeout)
 		x.printf(`{"from":%d,"to":%d,"step_ms":%d,"done":%t,"truncated":%t,"skipped":%d`, c.From, c.To, c.Step, done, c.Truncated, c.Skipped)
 	}
-	c, err := x.chart(asked, func(c *series.Chart) {
+	read := x.chart
+	if q.isCurve() {
+		read = x.storedChart
+	}
+	c, err := read(asked, func(c *series.Chart) {
 		beginLine(c, false)
 		x.printf(`,"fields":{}}` + "\n")
 		x.flush()
@@ -102,6 +110,9 @@ func (s *Server) series(w http.ResponseWriter, r *http.Request) {
 	x.throttle(x.sent(nil))
 }
 
+// isCurve reports whether the request is for the curve on a device's card, which leaves gathered QoS 0 unwritten.
+func (q *query) isCurve() bool { return strings.EqualFold(q.Get("step"), curveStep) }
+
 // series returns the query for a chart. Without from, it covers one day.
 func (q *query) series(topic string, w window) series.Query {
 	s := series.Query{Topic: topic, Filter: q.key(), From: w.from, To: w.to, Points: defaultPoints, Late: q.Has("late")}
@@ -114,7 +125,7 @@ func (q *query) series(topic string, w window) series.Query {
 	}
 	switch strings.ToLower(q.Get("step")) {
 	case "":
-	case "hour": // These are hours of UTC, which the summaries have in every zone.
+	case "hour", curveStep: // These are hours of UTC, which the summaries have in every zone.
 		s.Step = series.Step{Ms: summary.Hour}
 	case "day":
 		s.Step = series.Step{Ms: dayMs, Zone: w.zone}
@@ -138,17 +149,26 @@ func (q *query) series(topic string, w window) series.Query {
 	return s
 }
 
-// chart reads a chart with the client's rights, within its share of the memory. Meanwhile it calls alive, if that is set.
+// chart has the nodes write the QoS 0 messages that they have gathered, and then reads as storedChart does.
 func (x *exchange) chart(q series.Query, alive func(*series.Chart)) (*series.Chart, error) {
 	if err := x.mayChart(q, nil); err != nil {
 		return nil, err
 	}
-	ctx, held, checked := x.r.Context(), int64(0), time.Now()
 	if x.s.cfg.Flush != nil {
-		flush, cancel := context.WithTimeout(ctx, clusterTimeout)
+		flush, cancel := context.WithTimeout(x.r.Context(), clusterTimeout)
 		defer cancel()
 		x.s.cfg.Flush(flush, q.Topic)
 	}
+	return x.storedChart(q, alive)
+}
+
+// storedChart reads a chart with the client's rights, within its share of the memory. Meanwhile it calls alive, if that
+// is set.
+func (x *exchange) storedChart(q series.Query, alive func(*series.Chart)) (*series.Chart, error) {
+	if err := x.mayChart(q, nil); err != nil {
+		return nil, err
+	}
+	ctx, held, checked := x.r.Context(), int64(0), time.Now()
 	q.Show = x.readableKeys()
 	q.MaxBytes = x.chartBytes()
 	q.Times = x.s.cfg.Times

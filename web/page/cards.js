@@ -1,6 +1,7 @@
-// The first screen: the cards of the devices, and the folds that hold most of them.
-import {$, count, make, number, setItems, setText, unmarked} from "./text.js";
-import {failure, forget, keyLink, lastSeen, listing, searchAgain, watch, watchButton} from "./devices.js";
+// The first screen: the cards of the devices with their curves, and the folds that hold most of them.
+import {$, count, decimalsOf, make, number, setItems, setText, shape, unmarked, wrap} from "./text.js";
+import {get, path} from "./address.js";
+import {failure, forget, keyLink, lastSeen, listing, searchAgain, topicOf, watch, watchButton} from "./devices.js";
 
 // The place of each device on the first screen.
 
@@ -140,7 +141,7 @@ function hint(d, title) {
 }
 
 // item returns a card or a row. Each has the same parts in every state, so that a change of state keeps the focus.
-function item(d, values, lines) {
+function item(d, ...parts) {
   const li = make("li", undefined, d.dead ? "dead" : d.old ? "old" : ""), title = make("h3"), actions = make("div");
   const key = d.values?.[0]?.key ?? d.keys[0];
   const state = d.dead ? "dead" : d.late ? "late" : "";
@@ -150,12 +151,12 @@ function item(d, values, lines) {
   if (d.dead && listing.may_change) actions.append(make("button", "Forget", "forget"));
   const refused = make("small", refusal?.id === idOf(d) ? refusal.text : "", "refusal");
   refused.setAttribute("role", "alert");
-  li.append(title, values, ...lines.map(line => make("small", line)), actions, refused);
+  li.append(title, ...parts, actions, refused);
   return li;
 }
 
 const seenAndWhy = d => "Last seen " + lastSeen(d) + (d.why ? ": " + d.why + "." : "");
-const lateRow = d => item(d, make("p"), [seenAndWhy(d)]);
+const lateRow = d => item(d, make("small", seenAndWhy(d)));
 
 function card(d, foldTitle) {
   const values = make("p"), room = d.room && d.room !== foldTitle ? " · " + d.room : "";
@@ -166,7 +167,8 @@ function card(d, foldTitle) {
     return a;
   }));
   const seen = d.old || d.why || d.not_heard ? seenAndWhy(d) : lastSeen(d) + room;
-  return item(d, values, [seen, d.dead ? "" : d.watch]);
+  const mark = d.watched && !d.dead ? make("span", "watched", "tag") : "";
+  return item(d, values, wrap("div", ...slotOf(d)), wrap("small", seen, " ", mark));
 }
 
 $("lists").onclick = async ({target}) => {
@@ -184,3 +186,68 @@ $("lists").onclick = async ({target}) => {
 };
 $("find-device").oninput = () => { searchAgain(); draw() };
 addEventListener("devices", draw);
+
+// The curve of a card has the hourly means of the last day, for the first main value that is a number.
+
+// A round reads each curve at most once, and all its answers share the budget. The next round begins after a pause.
+const budget = 3000, pause = 5 * 60e3, day = 864e5, mostCurves = 1000;
+let roundBegan = 0, lastAnswer = 0, left = 0, isReading = false;
+
+// curves holds {asked, line, text} by the id of a slot, the oldest first.
+const curves = new Map();
+
+// slotOf returns a card's place for a curve, which has its size without one. A key with a wildcard has no curve.
+function slotOf(d) {
+  const v = mainValues(d).find(v => v.shown && isFinite(v.shown));
+  if (!v || /[+#]/.test(v.key) || listing.at - d.last_seen_ms > day) return [];
+  return [slot(JSON.stringify([topicOf(d, v.key), v.key, v.field, v.name, v.unit ?? ""]))];
+}
+
+function slot(id) {
+  const {line = "", text = ""} = curves.get(id) ?? {};
+  const e = shape("svg", {"data-id": id, viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img",
+    "aria-label": text, "aria-hidden": !text});
+  e.append(shape("path", {d: line}));
+  return e;
+}
+
+async function readCurve([topic, key, field, name, unit], signal) {
+  const answer = await (await get(path(topic, "series", {key, step: "curve"}), signal)).text();
+  const {from, to, fields} = JSON.parse(answer.trim().split("\n").at(-1));
+  const means = fields[field].map(([, , , mean]) => mean), least = Math.min(...means), most = Math.max(...means);
+  const y = mean => least < most ? 100 * (most - mean) / (most - least) : 50;
+  const points = fields[field].map(([start], i) => [100 * (start - from) / (to - from), y(means[i])]);
+  const [first, last, low, high] = [means[0], means.at(-1), least, most].map(n => +n.toFixed(decimalsOf(n)));
+  const text = `${name} in the last day: from ${first} to ${last} ${unit}, lowest ${low}, highest ${high}`;
+  return {line: `M${points.join("L")}h4`, text: unmarked(text)}; // The last hour is a dash, so a single hour shows.
+}
+
+function isOnScreen(e) {
+  const {top, bottom} = e.getBoundingClientRect();
+  return bottom > 0 && top < innerHeight;
+}
+
+async function readNext() {
+  if (isReading || document.hidden) return;
+  const began = Date.now(), asked = e => curves.get(e.dataset.id)?.asked ?? 0;
+  if (began - lastAnswer >= pause) {
+    roundBegan = began;
+    left = budget;
+  }
+  const due = [...document.querySelectorAll("#lists svg")].filter(e => asked(e) < roundBegan && isOnScreen(e));
+  const [next] = due.sort((a, b) => asked(a) - asked(b));
+  if (!next || left <= 0) return;
+  isReading = true;
+  // A curve that fails is left out. A curve that the budget cuts short stays as it was.
+  const {id} = next.dataset, signal = AbortSignal.timeout(left);
+  const curve = await readCurve(JSON.parse(id), signal).catch(() => signal.aborted && curves.get(id));
+  isReading = false;
+  lastAnswer = Date.now();
+  left = signal.aborted ? 0 : left - (lastAnswer - began);
+  curves.delete(id);
+  curves.set(id, {...curve, asked: began});
+  if (curves.size > mostCurves) curves.delete(curves.keys().next().value);
+  next.replaceWith(slot(id));
+  readNext();
+}
+setInterval(readNext, 500);

@@ -73,8 +73,7 @@ function events(c) {
 function lock(report) {
   $("lock").closest("section").hidden = !report;
   if (!report) return;
-  const gaps = report.warnings.map(w => wrap("li", w.what + "; ", ...withCode(w.do))), shown = $("gaps").children;
-  if (gaps.length !== shown.length || gaps.some((li, i) => !li.isEqualNode(shown[i]))) $("gaps").replaceChildren(...gaps);
+  setChildren($("gaps"), report.warnings.map(w => wrap("li", w.what + "; ", ...withCode(w.do))));
   const all = report.nodes.every(n => n.state === "running") ? "all nodes" : "all that answer";
   fill($("lock"), report.rows.map(r => ({...r, name: r.protocol + " " + r.requires})),
     r => [name(r.protocol, make("span", " " + r.ports, "soft")), make("td", r.requires), name(r.only || all)]);

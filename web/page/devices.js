@@ -6,7 +6,7 @@ import {Poll, address, get, link, withTimeout} from "./address.js";
 export let listing = null, failure = "";
 
 // topicOf returns the log topic with the newest message of a key. After a change of mqtt-map, a device may span two.
-const topicOf = (d, key) => d.key_topics?.[key] ?? d.topic;
+export const topicOf = (d, key) => d.key_topics?.[key] ?? d.topic;
 
 // deviceOf returns the device that sends a key. Where several share the key, the address has to name one.
 export function deviceOf({topic, key, device}) {

@@ -1,5 +1,5 @@
 // Who leads, and who has led: one answer of the node, drawn as a map and as a timeline.
-import {$, button, count, duration, make, number, row, setChildren, setItems, setText, unmarked, when, wrap} from "./text.js";
+import {$, button, count, duration, make, number, row, setChildren, setItems, setText, shape, when, wrap} from "./text.js";
 import {Poll, get, topicLink, withTimeout} from "./address.js";
 import {colourOf, hasLeader, isOwn, nameOf, stateOf, states, symbol, trouble} from "./replicas.js";
 
@@ -205,13 +205,6 @@ function drawLanes(lanes, from) {
   setChildren($("timeline-legend"), [...nodes, ...states]);
   $("more-lanes").hidden = lanes.length <= mostLanes;
   setText($("more-lanes"), count(lanes.length - mostLanes, "more partition") + " …");
-}
-
-function shape(tag, attributes, text = "") {
-  const e = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) e.setAttribute(name, value);
-  e.textContent = unmarked(text);
-  return e;
 }
 
 const percentOf = (time, from) => 100 * Math.max(0, time - from) / Math.max(1, seen.now - from);

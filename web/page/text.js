@@ -32,6 +32,14 @@ export function wrap(tag, ...children) {
   return e;
 }
 
+// shape is make for SVG.
+export function shape(tag, attributes, text = "") {
+  const e = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) e.setAttribute(name, value);
+  e.textContent = unmarked(text);
+  return e;
+}
+
 // row returns a row of a table for setItems.
 export function row(id, ...cells) {
   const tr = wrap("tr", ...cells);
