@@ -177,7 +177,9 @@ func TestPage_folds(t *testing.T) {
 	b.equals(`document.getElementById("lists").getBoundingClientRect().bottom < 844`, "true")
 	b.shows("[data-id=late]", "Late 20", "Field 0")
 	b.shows("[data-id='room:Kitchen']", "Kitchen 15 Sensor 1 90 %")
-	b.shows("[data-id=pinned]", "Freezer 90 % humidity 3 h ago watched")
+	b.shows("[data-id=pinned]", "Freezer 90 % humidity 3 h ago")
+	b.equals(countOf("[data-id=pinned] [role=img][title=watched]"), "1")
+	b.equals(`document.getElementById("lists").innerText.includes("due within")`, "false")
 	b.equals(`document.querySelector("[data-id=pinned] p a").title`, "90.01034918777651")
 	b.fitsAndPicture("folds-phone")
 
@@ -185,7 +187,7 @@ func TestPage_folds(t *testing.T) {
 	b.press(kb.Enter)
 	b.equals(`document.activeElement.ariaExpanded`, "true")
 	b.shows("[data-id='mqtt door']", "was closed", "Last seen 6 days ago")
-	b.equals(`document.querySelector("[data-id='mqtt door']").innerText.includes("watched")`, "false")
+	b.equals(`document.querySelector("[data-id='mqtt door']").innerHTML.includes("watched")`, "false")
 	b.press(kb.Tab)
 	site.set(func() {
 		site.devices = append(site.devices, madeUpDevice("a", "Alarm", object{"room": "Hall"}),

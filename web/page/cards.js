@@ -167,8 +167,8 @@ function card(d, foldTitle) {
     return a;
   }));
   const seen = d.old || d.why || d.not_heard ? seenAndWhy(d) : lastSeen(d) + room;
-  const mark = d.watched && !d.dead ? make("span", "watched", "tag") : "";
-  return item(d, values, wrap("div", ...slotOf(d)), wrap("small", seen, " ", mark));
+  const eye = Object.assign(make("span", "", "eye"), {role: "img", title: "watched"});
+  return item(d, values, wrap("div", ...slotOf(d)), wrap("small", seen, d.watched && !d.dead ? eye : ""));
 }
 
 $("lists").onclick = async ({target}) => {
