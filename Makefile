@@ -204,10 +204,6 @@ format: ## format all Go files
 arrows: ## check which package imports which
 	$(TEST) -short ./internal/dev/deptest
 
-.PHONY: picture
-picture: build ## draw docs/leader-dies.svg from a run of the demo
-	go run ./internal/dev/demo -picture docs/leader-dies.svg
-
 .PHONY: clean
 clean: ## remove what was built; the data of make run stays
 	rm -rf bin dist

@@ -7,10 +7,15 @@
 interop: ## try Kafka's and MQTT clients against real nodes (JUDGES="kcat kgo" or RUN=TestPage for some, SKIP=TestPage for the others, SHORT=1 for less)
 	cd test/interop && go vet ./... && JUDGES="$(JUDGES)" SHORT="$(SHORT)" $(TEST) -count=1 -parallel 3 -timeout 45m $(selected) $(if $(QUIET),,-v)
 
-.PHONY: screenshot
-screenshot: ## renew the README's picture of the leaders, from three real nodes (needs chromium)
-	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && \
-		PICTURES=$$dir go -C test/interop test -count=1 -v -run 'TestPage_leaders$$' . && cp "$$dir/leaders.png" docs/
+# Three tests of the page and the demo draw the pictures. docs/ changes only after all four have passed.
+readme_pictures := leaders.png sample-chart.png sample-home.png leader-dies.svg
+.PHONY: pictures
+pictures: build ## draw all pictures of the README again, from real nodes (needs Linux and chromium)
+	@command -v chromium >/dev/null || { echo "the pictures need chromium in PATH: install it" >&2; exit 1; }
+	dir=$$(mktemp -d); trap 'rm -r "$$dir"' EXIT; \
+		(cd test/interop && PICTURES=$$dir $(TEST) -count=1 -v -run '^TestPage_(leaders|sensors|sampleHome)$$' .); \
+		go run ./internal/dev/demo -picture "$$dir/leader-dies.svg"; \
+		cd "$$dir"; cp $(readme_pictures) "$(CURDIR)/docs/"
 
 .PHONY: interop-clients
 interop-clients: ## install what make interop needs, and no more

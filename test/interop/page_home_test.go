@@ -25,6 +25,59 @@ func (b *browser) bothWidths(picture string) {
 	b.fitsAndPicture(picture + "-wide")
 }
 
+// pictureDownTo takes a picture of a desktop's page that ends just below an element.
+func (b *browser) pictureDownTo(name, selector string) {
+	b.t.Helper()
+	const margin = 8
+	b.resize(1000, int(b.edgeOf(selector, "bottom"))+margin)
+	b.picture(name)
+}
+
+// sendHome stores a week of the simulated home in the new topic mqtt.
+func sendHome(t *testing.T, c *cluster) {
+	t.Helper()
+	if _, err := c.adm.CreateTopic(t.Context(), 1, 1, nil, "mqtt"); err != nil {
+		t.Fatal(err)
+	}
+	// The node reads a part of the home sooner. Pictures show all of it.
+	needed := regexp.MustCompile(`cellar|kitchen|hall|bath|office|attic|garage|freezer|plug3|meter|events`)
+	var records []*kgo.Record
+	for _, m := range simulated.Week(time.Now(), 1) {
+		if !needed.MatchString(m.Key) && os.Getenv("PICTURES") == "" {
+			continue
+		}
+		r := &kgo.Record{Topic: "mqtt", Key: []byte(m.Key), Value: []byte(m.Value)}
+		r.Timestamp = time.UnixMilli(m.Timestamp)
+		records = append(records, r)
+	}
+	for part := range slices.Chunk(records, 5000) {
+		if err := c.cl.ProduceSync(t.Context(), part...).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// The pinned devices of a home have room for curves. make pictures takes the README's picture from this test.
+func TestPage_sampleHome(t *testing.T) {
+	b := openBrowser(t, 1000, 1200, false)
+	c := startNodes(t, 1, func(int, *node) {})
+	sendHome(t, c)
+	b.open("http://" + c.nodes[0].addr.HTTP + "/")
+	b.shows("[data-id=dead]", "garage", "plug3")
+	b.shows("[data-id=late]", "Cellar climate", "home/freezer")
+	b.shows("#sentence.unwell", "2 devices are dead")
+	b.do(`import("./page/devices.js").then(async ({listing, choose}) => {
+		const names = ["Kitchen climate", "Office climate", "Nexus-TH 1", "home/meter"];
+		for (const d of listing.devices.filter(d => names.includes(d.name))) await choose(d, {pinned: true});
+	})`)
+	b.equals(countOf("[data-id=pinned] svg"), "4")
+	if os.Getenv("PICTURES") == "" {
+		return // On a slow machine the page may leave curves out, and only the picture needs all four.
+	}
+	b.equals(countOf(`[data-id=pinned] path[d^="M"]`), "4")
+	b.pictureDownTo("sample-home", "[data-id='room:Cellar']")
+}
+
 // The page leads from an empty node to the devices of a home, and from there to their history.
 func TestPage_home(t *testing.T) {
 	b := openBrowser(t, 1000, 844, false)
@@ -38,23 +91,7 @@ func TestPage_home(t *testing.T) {
 	b.equals(`document.getElementById("events").innerText.includes("no longer join")`, "false")
 	b.bothWidths("cluster")
 
-	if _, err := c.adm.CreateTopic(t.Context(), 1, 1, nil, "mqtt"); err != nil {
-		t.Fatal(err)
-	}
-	// The node reads a part of the home sooner. Pictures show all of it.
-	needed := regexp.MustCompile(`cellar|kitchen|hall|bath|office|attic|garage|freezer|plug3|meter|events`)
-	var records []*kgo.Record
-	for _, m := range simulated.Week(time.Now(), 1) {
-		if !needed.MatchString(m.Key) && os.Getenv("PICTURES") == "" {
-			continue
-		}
-		records = append(records, &kgo.Record{Topic: "mqtt", Key: []byte(m.Key), Value: []byte(m.Value), Timestamp: time.UnixMilli(m.Timestamp)})
-	}
-	for part := range slices.Chunk(records, 5000) {
-		if err := c.cl.ProduceSync(t.Context(), part...).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	sendHome(t, c)
 	b.click("#views a")
 	b.shows("[data-id=dead]", "garage", "plug3")
 	b.shows("[data-id=late]", "Cellar climate", "home/freezer")
@@ -62,7 +99,7 @@ func TestPage_home(t *testing.T) {
 	b.resize(390, 844)
 	t.Logf("on a phone, %s have %d cards and take %d pixels", b.text("#h-devices"),
 		evaluate[int](b, countOf("#lists li")), evaluate[int](b, "document.documentElement.scrollHeight"))
-	b.bothWidths("devices") // docs/sample-home.png
+	b.bothWidths("devices")
 
 	b.click(`[data-id="mqtt home/freezer"] .watch`)
 	b.shows("[data-id=dead]", "home/freezer", "a message is expected every 5 min")

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// The map and the timeline follow the death of a node. make screenshot takes the README's picture from this test.
+// The map and the timeline follow the death of a node. make pictures takes the README's picture from this test.
 func TestPage_leaders(t *testing.T) {
 	b := openBrowser(t, 1000, 900, false)
 	c := startNodes(t, 3, func(i int, n *node) { n.name = fmt.Sprint("pi", i+1) })

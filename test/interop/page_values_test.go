@@ -143,7 +143,8 @@ func TestPage_sensors(t *testing.T) {
 	b.shows("figure", "no reading")
 	b.point(12.0 / 24)
 	b.shows("figure:nth-child(2)", "mean of 4, from")
-	b.fitsAndPicture("chart-wide") // docs/sample-chart.png
+	b.fitsAndPicture("chart-wide")
+	b.pictureDownTo("sample-chart", "#charts") // make pictures takes this picture for the README.
 	b.resize(390, 844)
 	b.fitsAndPicture("chart-phone-light")
 	b.resize(1000, 900)

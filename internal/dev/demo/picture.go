@@ -35,6 +35,7 @@ func (o *oneAddress) draw(file string, killed time.Time) error {
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="13" fill="#57606a">`, pictureWidth, pictureHeight)
 	line(`<title>Records written through one node while the leader of a part of them is killed</title>`)
+	line(`<rect width="100%%" height="100%%" fill="#fff"/>`) // The grey text could not be read on a dark page.
 	line(`<text x="%d" y="20">wait for the acknowledgement, ms</text>`, pictureLeft)
 	for share := range 5 {
 		took := time.Duration(share) * top / 4
