@@ -4,6 +4,7 @@ package interop
 
 import (
 	"fmt"
+	"os"
 	"testing"
 	"time"
 )
@@ -36,6 +37,9 @@ func TestPage_eachTab(t *testing.T) {
 		for _, view := range views {
 			b.open("http://" + c.nodes[0].addr.HTTP + "/#" + view.address)
 			b.shows(view.selector, view.text)
+			if view.name == "devices" && os.Getenv("PICTURES") != "" {
+				b.equals(countOf(`#lists path[d^="M"]`), "3") // The curves arrive after their cards.
+			}
 			for _, width := range []int{390, 1280} {
 				b.resize(width, 1400)
 				b.fitsAndPicture(fmt.Sprint("tab-", view.name, "-", width, "-", scheme))
