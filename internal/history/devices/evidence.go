@@ -167,8 +167,12 @@ func (t *table) weighRhythms(g *group) {
 		g.evidence = append(g.evidence, text)
 	case learning != nil:
 		needed := max(learning.provenAfter(), learning.Span+day) / day
+		held := learning.Span
+		if held > 3*day { // Interval would round up, to "7 days of the 7 days".
+			held -= held % day
+		}
 		g.doubt = fmt.Sprintf("not watched yet: its rhythm has held for %s of the %d days that an alarm needs",
-			span.Interval(learning.Span), needed)
+			span.Interval(held), needed)
 	case g.isNew():
 		g.doubt = "not watched yet: it has sent too few messages"
 	}
