@@ -1,6 +1,6 @@
 // The chart of one field, in SVG. A "curve" is the mean in a band from least to most, a "state" has steps, and "use" has bars.
 // A curve with the step 0 has a bucket for each reading, and shows the readings as they were sent.
-import {count, decimalsOf, make, setText} from "./text.js";
+import {count, decimalsOf, make, setText, shape} from "./text.js";
 
 const size = 1000; // of the drawing, in both directions; the browser stretches it
 const second = 1e3, minute = 60e3, hour = 60 * minute, day = 24 * hour;
@@ -90,20 +90,14 @@ function figure(v, decimals) {
   return (v || 0).toLocaleString("en", {maximumFractionDigits: Math.min(12, Math.max(0, decimals))});
 }
 
-function svg(tag, attributes) {
-  const e = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) e.setAttribute(name, value);
-  return e;
-}
-
 // A Chart calls onPoint with the time under the pointer, the finger or the arrow keys, and with null when they leave.
 export class Chart {
   constructor(kind, onPoint) {
     this.kind = kind; this.title = make("bdi");
     this.figure = make("figure", undefined, "as-" + kind); this.plot = make("div", undefined, "plot"); this.labels = make("div");
     this.reading = make("b"); this.detail = make("small"); this.time = null;
-    const caption = make("figcaption"), drawing = svg("svg", {viewBox: `0 0 ${size} ${size}`, preserveAspectRatio: "none"});
-    this.paths = Object.fromEntries(["grid", "rule", "band", "mean", "dots", "mark"].map(c => [c, svg("path", {class: c})]));
+    const caption = make("figcaption"), drawing = shape("svg", {viewBox: `0 0 ${size} ${size}`, preserveAspectRatio: "none"});
+    this.paths = Object.fromEntries(["grid", "rule", "band", "mean", "dots", "mark"].map(c => [c, shape("path", {class: c})]));
     drawing.append(...Object.values(this.paths));
     caption.append(this.title, this.reading, this.detail);
     this.plot.append(drawing, this.labels);
