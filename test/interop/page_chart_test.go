@@ -60,7 +60,7 @@ func TestPage_firstChart(t *testing.T) {
 	for key, readings := range map[string]string{"hour": "720 readings", "old": "3 readings"} {
 		open(key, readings)
 		b.equals(fillsTheWidth, "true")
-		b.equals(markedRange, "dates")
+		b.equals(countOf("#ranges [aria-current=true]"), "0")
 		b.shows("#period", "–")
 	}
 	send("burst", time.Second, 20*time.Millisecond, 21, 22.5, 22)
@@ -74,7 +74,8 @@ func TestPage_firstChart(t *testing.T) {
 		b.equals(textsOf("#period"), "")
 	}
 	open("ended", " 5 readings")
-	b.equals(markedRange, "dates")
+	b.equals(countOf("#ranges [aria-current=true]"), "0")
+	b.shows("#period", "–")
 
 	open("two", "21 to 22.5 2 readings")
 	b.equals(fillsTheWidth, "true")

@@ -105,12 +105,42 @@ func TestPage_curveIsOfTheFirstMainNumberAndHasAText(t *testing.T) {
 	const curve = `document.querySelector("#lists svg")`
 	b.equals(curve+".ariaHidden", "true")
 	b.answerCurve(10, http.StatusOK, aDay)
-	b.equals(curve+".ariaLabel", "humidity in the last day: from 40 to 60 %, lowest 40, highest 80")
+	b.equals(curve+".ariaLabel", "humidity, hourly means of the last day: from 40 to 60 %, lowest 40, highest 80")
 	b.equals(curve+".role + ' ' + "+curve+".ariaHidden", "img false")
-	b.equals(curve+`.firstChild.getAttribute("d").startsWith("M0,100L50,0L75,49.9")`, "true")
+	b.equals(curve+`.firstChild.getAttribute("d").startsWith("M0,100L50,0L75,50h")`, "true")
 	b.poll()
 	b.equals(drawnCurves, "mqtt bath")
 	b.hasAskedOnlyFor("bath")
+}
+
+func TestPage_curveHasGapsAndNoNoise(t *testing.T) {
+	const hour = 3_600_000
+	bare := object{"values": []object{{"key": "air", "field": "p", "name": "p", "shown": "1013.3", "main": true}}}
+	for name, c := range map[string]struct {
+		hours []int
+		path  string
+	}{
+		"an outage":        {[]int{0, 1, 2, 3, 12, 13}, "M0,50L4,50L8,50L12,50h4M48,50L52,50h4"},
+		"every four hours": {[]int{0, 4, 8, 12}, "M0,50L16,50L32,50L48,50h4"},
+		"twice a day":      {[]int{0, 12}, "M0,50h4M48,50h4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var points [][]float64
+			for i, h := range c.hours {
+				mean := 1013.25 + float64(i)/10_000
+				points = append(points, []float64{float64(h * hour), mean, mean, mean, 1})
+			}
+			answer, err := json.Marshal(object{"from": 0, "to": 25 * hour, "fields": object{"p": points}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			b := openCurves(t, []object{madeUpDevice("air", "Air", bare)})
+			b.answerCurve(10, http.StatusOK, string(answer))
+			b.equals(`document.querySelector("#lists path").getAttribute("d")`, c.path)
+			b.equals(`document.querySelector("#lists svg").ariaLabel`,
+				"p, hourly means of the last day: from 1013.3 to 1013.3, lowest 1013.3, highest 1013.3")
+		})
+	}
 }
 
 func TestPage_curvesAreReadOneAtATimeAndAMissingOneMovesNothing(t *testing.T) {

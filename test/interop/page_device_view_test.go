@@ -70,6 +70,71 @@ func TestPage_aDevicesViewOpensWithItsChart(t *testing.T) {
 	b.equals(textsOf("#key-dead, #key-doubt"), "|")
 }
 
+// heldCharts holds the page's requests for charts until release is called.
+const heldCharts = `
+	const realFetch = fetch, released = new Promise(resolve => window.release = resolve);
+	window.fetch = async (url, options) => {
+		const body = String(url).includes("/series") && await released;
+		return body ? new Response(body) : realFetch(url, options);
+	};`
+
+// tappable has the boxes of all that a finger or the tab key reaches in a key's view, in the order of the source.
+const tappable = `[...document.querySelectorAll("#key :is(a, button, summary, [tabindex='0'])")]
+	.filter(e => e.checkVisibility()).map(e => e.getBoundingClientRect())`
+
+// openHeldView opens the view of a device with two keys on a phone. The charts wait for release.
+func openHeldView(t *testing.T, state object) (*browser, *madeUpSite) {
+	b := openBrowser(t, 390, 844, false)
+	state["keys"] = []string{"bare", "sibling"}
+	site := serveSite(t, []object{madeUpDevice("bare", "Pump", state)})
+	b.open(site.url)
+	b.shows("#lists", "Pump")
+	b.do(heldCharts + `location.hash = "#topic=mqtt&key=bare&device=bare"`)
+	b.shows("#key-note", "Reading")
+	b.equals(countOf("#key-value b")+" > 0", "true")
+	return b, site
+}
+
+func TestPage_theChartsArrivalMovesNothingTappable(t *testing.T) {
+	b, _ := openHeldView(t, object{})
+	b.shows("#key-now", "ago", "90")
+	b.do("window.before = " + tappable + "; release()")
+	b.shows("#siblings", "sibling")
+	b.equals(countOf("figure"), "4")
+	b.fitsAndPicture("device")
+	b.equals(tappable+".slice(0, before.length).every((box, i) => box.top === before[i].top)", "true")
+	t.Log("The tab key follows the screen.")
+	b.equals(tappable+".every((box, i, all) => !i || box.top >= all[i - 1].top)", "true")
+}
+
+func TestPage_aLateDevicesWatchButtonIsAtItsWarning(t *testing.T) {
+	b, site := openHeldView(t, object{"late": true, "old": true, "why": "silent for 3 h, usually every 30 min"})
+	b.do("release()")
+	b.equals(countOf("figure"), "4")
+	b.fitsAndPicture("late-device")
+	if top := b.edgeOf("figure", "top"); top >= 330 || b.edgeOf("#key .watch", "bottom") > top {
+		t.Errorf("the first chart begins at pixel %.0f, too far down or above the button", top)
+	}
+	site.set(func() { site.refusal = "the cluster has no leader" })
+	b.click("#key .watch")
+	b.shows("#key-facts", "This device is late", "Nothing was changed: the cluster has no leader.")
+}
+
+func TestPage_aViewWithoutChartsSaysWhyBelowTheSpans(t *testing.T) {
+	for answer, note := range map[string]string{
+		`{"done":true,"fields":{}}`: "No readings in this range.",
+		`{"error":"no leader"}`:     "The charts cannot be read: no leader.",
+	} {
+		b, _ := openHeldView(t, object{})
+		b.do(fmt.Sprintf("release(%q)", answer))
+		b.shows("#key-note", note)
+		b.equals(`document.getElementById("choices").checkVisibility()`, "true")
+		if distance := b.edgeOf("#key-note", "top") - b.edgeOf("#ranges", "bottom"); distance > 16 {
+			t.Errorf("%q is %.0f pixels below the spans", note, distance)
+		}
+	}
+}
+
 // badAxes draws curves from 2 ms to 30 years long and bars of whole days, each from several starts. The script returns
 // the axes that have fewer than two different labels, or labels that touch each other or leave the chart's frame.
 const badAxes = `import("./page/chart.js").then(({Chart}) => {

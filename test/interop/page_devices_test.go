@@ -228,8 +228,8 @@ func TestPage_folds(t *testing.T) {
 	b.equals(countOf("#lists li"), "7")
 	b.equals(countOf("#lists li button"), "0")
 	b.click("[data-id=late] a")
-	b.shows("#key-facts", "This device is late", "Its values are old")
-	b.equals(`[...document.querySelectorAll("#device :is(button, summary)")].some(e => e.checkVisibility())`, "false")
+	b.shows("#key-facts", "This device is late")
+	b.equals(`[...document.querySelectorAll("#key :is(.watch, summary)")].some(e => e.checkVisibility())`, "false")
 }
 
 // The form sends each choice alone, and keeps what the owner is typing.

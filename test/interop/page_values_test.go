@@ -134,7 +134,7 @@ func TestPage_sensors(t *testing.T) {
 	b.do(`document.getElementById("search").focus()`)
 	b.press("COLD" + kb.ArrowDown + kb.Enter)
 	b.equals("location.href", coldStore)
-	b.shows("#key-note", "mean of each")
+	b.shows("#key-legend", "mean of each")
 	b.shows("#key-age", "every 1 min")
 	b.equals(`[...document.querySelectorAll("figcaption bdi")].map(e => e.textContent)`, "temperature,humidity,battery,linkquality")
 	b.shows("figure", "to 9.")
@@ -156,7 +156,7 @@ func TestPage_sensors(t *testing.T) {
 	b.equals("document.activeElement.dataset.id", "zigbee2mqtt/cold store")
 
 	b.open(home + "#topic=mqtt&key=hall/temperature&range=hour")
-	b.shows("#key-note", "as they were sent")
+	b.shows("#key-legend", "as they were sent")
 	b.equals(strokes("mean"), "1")
 	b.picture("hour-wide")
 	b.open(home + "#topic=mqtt&key=zigbee2mqtt/back+door&range=week")
@@ -178,7 +178,7 @@ func TestPage_sensors(t *testing.T) {
 
 	phone := openBrowser(t, 390, 844, true)
 	phone.open(coldStore + "&range=week")
-	phone.shows("#key-note", "mean of each")
+	phone.shows("#key-legend", "mean of each")
 	phone.fitsAndPicture("chart-phone")
 	phone.resize(1000, 900)
 	phone.picture("chart-wide-dark")

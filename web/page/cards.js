@@ -2,6 +2,7 @@
 import {$, count, decimalsOf, make, number, setItems, setText, shape, unmarked, wrap} from "./text.js";
 import {get, path} from "./address.js";
 import {failure, forget, keyLink, lastSeen, listing, searchAgain, topicOf, watch, watchButton} from "./devices.js";
+import {runs} from "./chart.js";
 
 // The place of each device on the first screen.
 
@@ -214,12 +215,15 @@ function slot(id) {
 async function readCurve([topic, key, field, name, unit], signal) {
   const answer = await (await get(path(topic, "series", {key, step: "curve"}), signal)).text();
   const {from, to, fields} = JSON.parse(answer.trim().split("\n").at(-1));
-  const means = fields[field].map(([, , , mean]) => mean), least = Math.min(...means), most = Math.max(...means);
+  const hours = fields[field].map(([start, , , mean, count]) => ({start, count, mean: +mean.toFixed(decimalsOf(mean))}));
+  const means = hours.map(h => h.mean), least = Math.min(...means), most = Math.max(...means);
   const y = mean => least < most ? 100 * (most - mean) / (most - least) : 50;
-  const points = fields[field].map(([start], i) => [100 * (start - from) / (to - from), y(means[i])]);
-  const [first, last, low, high] = [means[0], means.at(-1), least, most].map(n => +n.toFixed(decimalsOf(n)));
-  const text = `${name} in the last day: from ${first} to ${last} ${unit}, lowest ${low}, highest ${high}`;
-  return {line: `M${points.join("L")}h4`, text: unmarked(text)}; // The last hour is a dash, so a single hour shows.
+  const point = ({start, mean}) => [100 * (start - from) / (to - from), y(mean)];
+  // The last hour of a run is a dash, so a single hour shows.
+  const line = runs(hours, day / 24, 0).map(run => `M${run.map(point).join("L")}h4`).join("");
+  const last = means.at(-1) + (unit ? " " + unit : "");
+  const text = `${name}, hourly means of the last day: from ${means[0]} to ${last}, lowest ${least}, highest ${most}`;
+  return {line, text: unmarked(text)};
 }
 
 function isOnScreen(e) {

@@ -13,7 +13,7 @@ const gapFactor = 2.5;
 
 // runs splits buckets at the gaps. The usual distance is the median of those nearby, because a device may change its pace.
 // With too few buckets for that, it is the key's interval.
-function runs(buckets, step, interval) {
+export function runs(buckets, step, interval) {
   const distances = buckets.slice(1).map((b, i) => b.start - buckets[i].start), out = [[buckets[0]]];
   distances.forEach((d, i) => {
     const near = distances.slice(Math.max(0, i - 3), i + 4).sort((a, b) => a - b);

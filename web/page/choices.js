@@ -24,9 +24,9 @@ export function showDevice(d) {
   $("device").hidden = !d;
   setText($("key-dead"), d?.dead ? "This device is dead: " + d.why + "." : "");
   setText($("key-doubt"), d ? doubt(d) : "");
+  setChildren($("key-offer"), d ? watchButton(d) : []);
   if (!d) return;
   setText($("key-watch"), d.watch ? sentence(d.watched ? "watched: " + d.watch : d.watch) : "");
-  setChildren($("key-offer"), watchButton(d));
   $("choices").hidden = !listing.may_change;
   const rooms = new Set(listing.devices.map(each => each.room).filter(Boolean));
   setChildren($("rooms"), [...rooms].sort().map(room => new Option(unmarked(room), room)));
@@ -38,9 +38,10 @@ export function showDevice(d) {
 }
 
 function doubt(d) {
-  const why = d.dead || !d.why ? "" : sentence(d.late ? "this device is late: " + d.why : d.why) + " ";
-  if (d.old && !listing.complete) return why + "Its values are old: the node is still reading stored messages.";
-  return why + (d.old ? "Its values are old: it was last seen " + lastSeen(d) + "." : "");
+  if (d.dead) return "";
+  if (d.why) return sentence(d.late ? "this device is late: " + d.why : d.why);
+  if (d.old && !listing.complete) return "Its values are old: the node is still reading stored messages.";
+  return d.old ? "Its values are old: it was last seen " + lastSeen(d) + "." : "";
 }
 
 function fill(d) {
@@ -93,18 +94,19 @@ function read() {
 const edits = () => Object.assign({}, ...read().filter((part, i) => JSON.stringify(part) !== JSON.stringify(saved[i])));
 
 function say(text, isRefusal = false) {
+  setText($("offer-note"), "");
   setText($("choices-note"), text);
   $("choices-note").classList.toggle("refusal", isRefusal);
 }
 
 // attempt runs a change, and shows the reason if the node refuses.
-async function attempt(change) {
+async function attempt(change, refuse = text => say(text, true)) {
   const id = device.id;
   say("");
   try {
     await change();
   } catch (e) {
-    if (device?.id === id) say("Nothing was changed: " + e.message + ".", true);
+    if (device?.id === id) refuse("Nothing was changed: " + e.message + ".");
   }
 }
 
@@ -128,5 +130,7 @@ form.onsubmit = e => {
     say("Saved.");
   });
 };
-$("key-offer").onclick = ({target}) => { if (target.matches("button")) attempt(() => watch(device)) };
+$("key-offer").onclick = ({target}) => {
+  if (target.matches("button")) attempt(() => watch(device), text => setText($("offer-note"), text));
+};
 $("forget").onclick = () => attempt(async () => { if (await forget(device)) location.hash = "#view=devices" });

@@ -34,6 +34,7 @@ export function showKey(at) {
   drawn = days = null;
   charts.clear();
   $("charts").replaceChildren();
+  $("key-rest").hidden = true; // The charts would push its links away from a finger.
   if (!same) { newest.restart(); messages.restart(); entry = listed = null; showAge(); $("messages").replaceChildren() }
   if (!view) return showDevice();
   setText($("back"), view.device ? "‹ Devices" : "‹ Last values of " + view.topic);
@@ -50,17 +51,16 @@ $("dates").onsubmit = e => {
   location.hash = during({from, to});
 };
 
-// offerRanges links the ranges, and marks the range that is drawn. Charts that fit the readings name their dates.
+// offerRanges links the ranges, and marks the range that is drawn. Charts that fit the readings name their period.
 function offerRanges() {
   const shown = view.fitted ?? {from: Date.now() - lengthInHours() * hour, to: Date.now()};
   const dates = {from: view.from ?? date(shown.from), to: view.to ?? date(shown.to)};
-  const marked = view.fitted ? "dates" : view.range;
   const stamp = new Intl.DateTimeFormat([], {dateStyle: "medium", timeStyle: "short"});
   setText($("period"), view.fitted ? stamp.formatRange(shown.from, shown.to) : "");
   setChildren($("ranges"), [...ranges.keys(), "dates"].map(range => {
     const a = make("a", range);
     a.href = during(range === "dates" ? dates : {range});
-    a.setAttribute("aria-current", range === marked);
+    a.setAttribute("aria-current", range === view.range && !view.fitted);
     return a;
   }));
   for (const end in dates) $(end).value = dates[end];
@@ -81,10 +81,12 @@ function offerCSV() {
     download("stored messages", "records", {}, "The messages of this range that are still stored")]);
 }
 
+const hasUse = () => drawn && (view.from || lengthInHours() > 1) && Object.keys(drawn.fields).some(isMeter);
+
 export function refreshKey() {
   newest.tick(view);
   series.tick(view);
-  use.tick(drawn && (view.from || lengthInHours() > 1) && Object.keys(drawn.fields).some(isMeter));
+  use.tick(hasUse());
   messages.tick(entry && entry.offset !== listed);
   if (view) draw();
 }
@@ -189,7 +191,7 @@ function axis(data) {
 }
 
 function legend() {
-  if (!charts.size) return "No readings in this range.";
+  if (!charts.size) return "";
   if (!hasMany(drawn)) return "The readings are drawn as they were sent.";
   const step = drawn.step_ms < 1000 ? drawn.step_ms + " ms" : duration(drawn.step_ms);
   return "A curve is the mean of each " + step + ", in a band from least to most.";
@@ -203,12 +205,18 @@ const chartPoll = update => new Poll(async signal => {
     await update(signal);
   } catch (e) {
     const what = charts.size ? "The charts are incomplete: " : "The charts cannot be read: ";
-    if (!signal.aborted) setText($("key-note"), what + e.message + ".");
+    if (!signal.aborted) {
+      setText($("key-note"), what + e.message + ".");
+      $("key-rest").hidden = false;
+    }
     return Math.max(10000, 5 * (Date.now() - began));
   }
   refreshKey();
   const incomplete = drawn.incomplete ?? days?.incomplete;
-  setText($("key-note"), (incomplete ? "The charts are incomplete: " + incomplete + "." : legend()) +
+  const empty = charts.size ? "" : "No readings in this range.";
+  if (days || !hasUse()) $("key-rest").hidden = false;
+  setText($("key-note"), incomplete ? "The charts are incomplete: " + incomplete + "." : empty);
+  setText($("key-legend"), legend() +
     (drawn.truncated ? " The key has more fields than charts." : "") +
     (drawn.skipped ? " " + count(drawn.skipped, "record") + " of the topic cannot be read." : ""));
   const leastPause = view.fitted ? 2000 : 20e3, step = view.fitted && !hasMany(drawn) ? 0 : drawn.step_ms;
@@ -237,14 +245,16 @@ function draw() {
   const device = deviceOf(view), keys = device?.keys ?? [];
   setChildren($("key-name"), [make("bdi", device?.name ?? view.key)]);
   showDevice(device);
-  $("key-value").classList.toggle("old", device?.old === true);
+  for (const id of ["key-now", "key-value"]) $(id).classList.toggle("old", device?.old === true);
   setChildren($("siblings"), keys.length === 1 && device.name === view.key ? [] :
     keys.slice(0, mostSiblings).map(key => key === view.key ? make("bdi", key) : keyLink(device, key, key)));
   const values = device?.values?.filter(v => v.key === view.key) ?? [];
   // On a key that sensors share, the fields of one begin with its id, and the last message may be that of another.
   const sensor = values[0]?.field.match(/^\[.*\]\./)?.[0] ?? "";
   const fields = sensor ? values : [...values, ...(entry?.fields ?? []).filter(f => !values.some(v => v.field === f.name))];
-  setChildren($("key-value"), entry ? valueOf({...entry, fields}, mostFields) : []);
+  const shown = () => entry ? valueOf({...entry, fields}, mostFields) : [];
+  setChildren($("key-value"), shown());
+  setChildren($("key-now"), entry && !device?.why ? [ageOf(entry), ...shown()] : []);
   $("latest").hidden = !entry;
   if (drawn) drawCharts(fields, sensor);
 }
