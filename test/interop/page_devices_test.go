@@ -228,7 +228,7 @@ func TestPage_folds(t *testing.T) {
 	b.equals(countOf("#lists li"), "7")
 	b.equals(countOf("#lists li button"), "0")
 	b.click("[data-id=late] a")
-	b.shows("#key-facts", "This device is late")
+	b.shows("#key-facts", "This device is late", "Last seen")
 	b.equals(`[...document.querySelectorAll("#key :is(.watch, summary)")].some(e => e.checkVisibility())`, "false")
 }
 

@@ -215,7 +215,8 @@ function slot(id) {
 async function readCurve([topic, key, field, name, unit], signal) {
   const answer = await (await get(path(topic, "series", {key, step: "curve"}), signal)).text();
   const {from, to, fields} = JSON.parse(answer.trim().split("\n").at(-1));
-  const hours = fields[field].map(([start, , , mean, count]) => ({start, count, mean: +mean.toFixed(decimalsOf(mean))}));
+  const rounded = n => +n.toFixed(decimalsOf(n));
+  const hours = fields[field].map(([start, , , mean, count]) => ({start, count, mean: rounded(mean)}));
   const means = hours.map(h => h.mean), least = Math.min(...means), most = Math.max(...means);
   const y = mean => least < most ? 100 * (most - mean) / (most - least) : 50;
   const point = ({start, mean}) => [100 * (start - from) / (to - from), y(mean)];

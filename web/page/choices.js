@@ -22,7 +22,7 @@ export function showDevice(d) {
   }
   device = d;
   $("device").hidden = !d;
-  setText($("key-dead"), d?.dead ? "This device is dead: " + d.why + "." : "");
+  setText($("key-dead"), d?.dead ? cause(d) : "");
   setText($("key-doubt"), d ? doubt(d) : "");
   setChildren($("key-offer"), d ? watchButton(d) : []);
   if (!d) return;
@@ -37,9 +37,14 @@ export function showDevice(d) {
   fill(d);
 }
 
+function cause(d) {
+  const state = d.dead ? "this device is dead: " : d.late ? "this device is late: " : "";
+  return sentence(state + d.why) + " Last seen " + lastSeen(d) + ".";
+}
+
 function doubt(d) {
   if (d.dead) return "";
-  if (d.why) return sentence(d.late ? "this device is late: " + d.why : d.why);
+  if (d.why) return cause(d);
   if (d.old && !listing.complete) return "Its values are old: the node is still reading stored messages.";
   return d.old ? "Its values are old: it was last seen " + lastSeen(d) + "." : "";
 }
