@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -758,4 +759,54 @@ func TestProduce_spreadsRecordsWithoutKey(t *testing.T) {
 			t.Errorf("%+v, %v", keyed, err)
 		}
 	})
+}
+
+// A batch's time may end during any step of an attempt. That end says nothing about why the earlier attempts failed.
+func TestProducer_namesTheRefusalWhenItsTimeEndsDuringADial(t *testing.T) {
+	inBubble(t, 2, func(t *testing.T, c *fakeCluster) {
+		c.addTopic("t", 1)
+		c.partition("t", 0).move(0)
+		answering := c.nodes[0]
+		answering.produce = func(wire.ProduceRequest) error { return record.ErrNoLeader }
+		host := c.net.Host("client")
+		dial := func(ctx context.Context, addr string) (net.Conn, error) {
+			if addr == answering.addr() {
+				return host.Dial(ctx, addr)
+			}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		cl, err := New(Config{Nodes: []string{answering.addr()}, Dial: dial, PreferConnected: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		p := cl.NewProducer(ProducerConfig{DeliveryTimeout: DefaultSilence / 2})
+		defer p.Close()
+		acked := make(chan error, 1)
+		told := func(a Ack) { acked <- a.Err }
+		if err := p.ProduceTo(t.Context(), 0, Record{Topic: "t", Value: []byte("x")}, told); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-acked; !errors.Is(err, record.ErrNoLeader) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the record failed with: %v", err)
+		}
+	})
+}
+
+func TestMoreInformative_ranksTheEndOfAContextLast(t *testing.T) {
+	ends := []error{context.DeadlineExceeded, context.Canceled, fmt.Errorf("metadata: %w", context.DeadlineExceeded)}
+	causes := []error{
+		record.ErrNoLeader,
+		record.ErrTimeout,
+		&ConnError{"n1", context.DeadlineExceeded},
+		&deadlineError{wire.APIMetadata, context.DeadlineExceeded, record.ErrNotReady},
+	}
+	for _, end := range ends {
+		for _, cause := range causes {
+			if moreInformative(cause, end) != cause || moreInformative(end, cause) != cause {
+				t.Errorf("%q hides %q", end, cause)
+			}
+		}
+	}
 }

@@ -152,14 +152,36 @@ func rootCause(err error) error {
 	return err
 }
 
-// moreInformative chooses between two consecutive errors. ErrEncrypted ranks first, then a node's answer, then a
-// connection error. Of equals the later one wins.
-func moreInformative(before, now error) error {
+// errorRank orders errors by how much they say about the cause of a failure.
+type errorRank int
+
+const (
+	rankNone       errorRank = iota // There is no error.
+	rankContextEnd                  // The caller's context has ended during an attempt, which shows no cause.
+	rankConnection                  // A connection has failed.
+	rankAnswer                      // A node has answered.
+	rankEncrypted                   // The client lacks TLS, which explains the other errors too.
+)
+
+func rankOf(err error) errorRank {
 	var lost *ConnError
+	cause := rootCause(err)
 	switch {
-	case before == nil || errors.Is(now, ErrEncrypted):
-		return now
-	case errors.Is(before, ErrEncrypted), errors.As(now, &lost) && !errors.As(before, &lost):
+	case err == nil:
+		return rankNone
+	case errors.Is(err, ErrEncrypted):
+		return rankEncrypted
+	case errors.As(err, &lost):
+		return rankConnection
+	case errors.Is(cause, context.DeadlineExceeded), errors.Is(cause, context.Canceled):
+		return rankContextEnd
+	}
+	return rankAnswer
+}
+
+// moreInformative chooses between two consecutive errors by their rank. Of equals the later one wins.
+func moreInformative(before, now error) error {
+	if rankOf(before) > rankOf(now) {
 		return before
 	}
 	return now
