@@ -92,3 +92,24 @@ func TestRelay_leadsToNodesOnly(t *testing.T) {
 		}
 	})
 }
+
+func TestRelay_passesOverANodeThatIsOffAtTheSameAddress(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		s := startDHCPSite(t)
+		off, heir, door := s.nodes[0], s.nodes[1], s.nodes[2]
+		free := off.Addrs().Native
+		off.stop()
+		s.nodes = s.nodes[1:]
+		await(t, "the loss of the node", func() bool { return !door.view.Up()[off.view.Self()] })
+		if _, err := door.reach.guide().DialRelay(within(t), free); !errors.Is(err, record.ErrNotReady) {
+			t.Errorf("while only the node that is off has the address: %v", err)
+		}
+
+		s.give(t, map[string]string{heir.Addrs().Native: free})
+		awaitMetadata(t, s.nodes)
+		nc, err := door.reach.guide().DialRelay(within(t), free)
+		noErrors(t, err)
+		noErrors(t, nc.Close())
+	})
+}

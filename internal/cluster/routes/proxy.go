@@ -59,18 +59,34 @@ func (g *Guide) DialRelay(ctx context.Context, addr string) (net.Conn, error) {
 	if g.IsOwnAddr(addr) {
 		return nil, wire.ErrRelayToSelf
 	}
+	switch node := g.nodeAt(addr); node {
+	case record.NoNode:
+		return nil, fmt.Errorf("%w: no node of this cluster has the address %.80q", record.ErrUnknownNode, addr)
+	case g.View.Self():
+		return nil, wire.ErrRelayToSelf
+	default:
+		return g.dialForClient(ctx, node)
+	}
+}
+
+// nodeAt returns the node that clients know by a native address, or record.NoNode. A running node comes first, because
+// a node that is off keeps an address that DHCP may have given to another node.
+func (g *Guide) nodeAt(addr string) record.NodeID {
+	off := record.NoNode
+	up := g.View.Up()
 	for _, node := range g.View.Picture().NodesSorted() {
 		isSelf := node.ID == g.View.Self()
 		target := nearest.Target{Node: node.ID, Self: isSelf, Listener: nearest.Native, Registered: node.NativeAddr}
-		switch {
-		case !g.book.IsAddrOf(target, addr):
-		case isSelf:
-			return nil, wire.ErrRelayToSelf
-		default:
-			return g.dialForClient(ctx, node.ID)
+		if !g.book.IsAddrOf(target, addr) {
+			continue
 		}
+		isRunning := up[node.ID] && !g.View.DeclaredDead(node.ID)
+		if isSelf || isRunning {
+			return node.ID
+		}
+		off = node.ID
 	}
-	return nil, fmt.Errorf("%w: no node of this cluster has the address %.80q", record.ErrUnknownNode, addr)
+	return off
 }
 
 func (g *Guide) dialForClient(ctx context.Context, node record.NodeID) (net.Conn, error) {
