@@ -210,9 +210,24 @@ func partitionOfMove(m wire.Move) record.TopicPartition {
 	return record.TopicPartition{Topic: m.Topic, Partition: m.Partition}
 }
 
+// listMoves returns the moves, and names the nodes whose bytes are not counted.
+func (r moveRun) listMoves(ctx context.Context) ([]wire.Move, error) {
+	// Both questions wait for a silent node, so they are asked together.
+	silent := make(chan []record.NodeID, 1)
+	go func() { silent <- findSilent(r.c, r.cl, r.nodes) }()
+	moves, err := r.cl.Moves(ctx)
+	var needed []record.NodeID
+	for _, m := range moves {
+		needed = append(needed, m.From...)
+		needed = append(needed, m.To...)
+	}
+	noteMissing(r.c, r.nodes, <-silent, needed, "the bytes of its replicas are not counted")
+	return moves, err
+}
+
 func partitionMoves(c *cli.Context) error {
 	return withMoves(c, func(ctx context.Context, r moveRun) error {
-		moves, err := r.cl.Moves(ctx)
+		moves, err := r.listMoves(ctx)
 		switch {
 		case err != nil:
 		case c.Bool("json"):

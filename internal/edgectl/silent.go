@@ -2,10 +2,14 @@ package edgectl
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"edged/client"
 	"edged/internal/base/fanout"
+	"edged/record"
 	"edged/transport/wire"
 
 	"github.com/urfave/cli/v2"
@@ -36,4 +40,27 @@ func askLive[V any](
 // noteSilent names a node whose part of a listing is missing.
 func noteSilent(c *cli.Context, name, consequence string) {
 	prompt(c).Warn(fmt.Sprintf("node %s does not answer; %s", name, consequence))
+}
+
+// findSilent returns the nodes that seem alive and do not answer in time. A node that gathers figures from the other
+// nodes does not say whose figures are missing. The question has a timeout of its own: at the end of a listing's time,
+// every node would seem silent.
+func findSilent(c *cli.Context, cl client.Admin, nodes []wire.Node) (silent []record.NodeID) {
+	for _, answer := range describeLive(c.Context, cl, nodes) {
+		if errors.Is(answer.Err, context.DeadlineExceeded) {
+			silent = append(silent, answer.Node.ID)
+		}
+	}
+	return silent
+}
+
+// noteMissing names the silent nodes, and those of the needed nodes that are away.
+func noteMissing(c *cli.Context, nodes []wire.Node, silent, needed []record.NodeID, consequence string) {
+	names := namesOf(nodes)
+	for _, n := range nodes {
+		isMissed := !n.Alive && slices.Contains(needed, n.ID)
+		if isMissed || slices.Contains(silent, n.ID) {
+			noteSilent(c, names.of(n.ID), consequence)
+		}
+	}
 }

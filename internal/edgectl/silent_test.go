@@ -2,6 +2,7 @@ package edgectl
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -162,5 +163,60 @@ func TestConsume_goesOnAfterACommitThatTimedOut(t *testing.T) {
 	args := strings.Fields("edgectl consume t --group g --count 2" + at)
 	if code := run(t.Context(), args, nil, &out, endOutage); code != 0 || out.String() != "before\nafter\n" {
 		t.Errorf("exit code %d, stdout %q", code, &out)
+	}
+}
+
+// movingBroker is a troubledBroker with moves. It knows the size of every topic but lonely.
+type movingBroker struct {
+	*troubledBroker
+	moves []wire.Move
+}
+
+func (b movingBroker) Moves(context.Context) ([]wire.Move, error) { return b.moves, nil }
+
+func (b movingBroker) TopicSizes(ctx context.Context, names []string) (sizes []wire.TopicSize, err error) {
+	md, err := b.Metadata(ctx, names)
+	for _, topic := range md.Topics {
+		if topic.Name == "lonely" {
+			return nil, err
+		}
+		sizes = append(sizes, wire.TopicSize{ID: topic.ID})
+	}
+	return sizes, err
+}
+
+func TestTopicsAndMoves_nameASilentNodeWhoseFiguresAreMissing(t *testing.T) {
+	testrun.SkipIn(t, testrun.Light, "it waits for a timeout")
+	toSilent := []wire.Move{{Topic: "t", From: []record.NodeID{fakeNode}, To: []record.NodeID{deadNode}}}
+	for name, test := range map[string]struct {
+		seemsAlive bool
+		topic      string
+		moves      []wire.Move
+		line       string
+		isNamed    bool
+	}{
+		"topics, frozen":             {true, "lonely", nil, "topic list", true},
+		"topics, dead":               {false, "lonely", nil, "topic list --json", true},
+		"topics, all sizes known":    {false, "t", nil, "topic list", false},
+		"moves, frozen":              {true, "t", nil, "partition moves --json --timeout 1s", true},
+		"moves, dead":                {false, "t", toSilent, "partition moves", true},
+		"moves, dead and not needed": {false, "t", nil, "partition moves", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := movingBroker{&troubledBroker{}, test.moves}
+			addr, stop := serveChanged(t, func(fake *fakeBroker) wire.Config {
+				b.fakeBroker = fake
+				return wire.Config{Broker: b}
+			})
+			t.Cleanup(stop)
+			mustRun(t, "", "topic create "+test.topic+" --node "+addr)
+			b.seemsAlive.Store(test.seemsAlive)
+			out, errOut, code := edgectl(t, "", test.line+" --node "+addr)
+			isNamed := strings.Contains(errOut, "node pi2 does not answer")
+			isBrokenJSON := strings.Contains(test.line, "--json") && !json.Valid([]byte(out))
+			if code != 0 || isNamed != test.isNamed || isBrokenJSON || strings.Contains(errOut, "pi1") {
+				t.Errorf("exit code %d\n%s%s", code, out, errOut)
+			}
+		})
 	}
 }

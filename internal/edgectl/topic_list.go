@@ -21,7 +21,8 @@ const topicListHelp = `SIZE counts one replica of each partition. OLDEST is the 
 record, in local time. Both are "unknown" while a partition has no leader, or a
 leader of an older release. With --json, unknown is -1, and __mqtt is listed
 without --all too. A narrow terminal shows WITHOUT LEADER only if a partition
-has no leader.`
+has no leader. If a size is unknown, a warning names each node that does not
+answer.`
 
 // listedTopic is the shape of topic list --json.
 type listedTopic struct {
@@ -31,7 +32,7 @@ type listedTopic struct {
 
 func topicList(c *cli.Context) error {
 	return withAdmin(c, func(ctx context.Context, cl client.Admin) error {
-		topics, err := listTopics(ctx, cl, c.Bool("all"))
+		topics, err := listTopics(ctx, c, cl)
 		if err != nil {
 			return err
 		}
@@ -60,13 +61,14 @@ func topicList(c *cli.Context) error {
 	})
 }
 
-// listTopics returns the topics with their sizes. all adds the topic of the groups, which nodes describe only by name.
-func listTopics(ctx context.Context, cl client.Admin, all bool) (listed []listedTopic, err error) {
+// listTopics returns the topics with their sizes. --all adds the topic of the groups, which nodes describe only by
+// name.
+func listTopics(ctx context.Context, c *cli.Context, cl client.Admin) (listed []listedTopic, err error) {
 	md, err := describeTopics(ctx, cl, nil)
 	if err != nil {
 		return nil, err
 	}
-	if all {
+	if c.Bool("all") {
 		groups, err := cl.Metadata(ctx, []string{groupsTopic})
 		if err != nil {
 			return nil, err
@@ -78,10 +80,30 @@ func listTopics(ctx context.Context, cl client.Admin, all bool) (listed []listed
 	if md.Topics != nil {
 		listed = make([]listedTopic, 0, len(md.Topics))
 	}
-	for i, stored := range site.Measure(ctx, cl, md.Topics) {
+	for i, stored := range measureTopics(ctx, c, cl, md.Nodes, md.Topics) {
 		listed = append(listed, listedTopic{md.Topics[i], stored})
 	}
 	return listed, nil
+}
+
+// measureTopics returns what each of the topics holds. If a size is unknown, it names the nodes that do not answer.
+func measureTopics(
+	ctx context.Context, c *cli.Context, cl client.Admin, nodes []wire.Node, topics []wire.Topic,
+) []site.Stored {
+	stored := site.Measure(ctx, cl, topics)
+	var needed []record.NodeID
+	for i, topic := range topics {
+		if stored[i].Bytes >= 0 {
+			continue
+		}
+		for _, p := range topic.Partitions {
+			needed = append(needed, p.Replicas...)
+		}
+	}
+	if len(needed) > 0 {
+		noteMissing(c, nodes, findSilent(c, cl, nodes), needed, "some sizes may be unknown until it does")
+	}
+	return stored
 }
 
 func (t *listedTopic) sizeText() string {
