@@ -780,9 +780,9 @@ func TestProducer_namesTheRefusalWhenItsTimeEndsDuringADial(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer cl.Close()
+		defer func() { _ = cl.Close() }()
 		p := cl.NewProducer(ProducerConfig{DeliveryTimeout: DefaultSilence / 2})
-		defer p.Close()
+		defer func() { _ = p.Close() }()
 		acked := make(chan error, 1)
 		told := func(a Ack) { acked <- a.Err }
 		if err := p.ProduceTo(t.Context(), 0, Record{Topic: "t", Value: []byte("x")}, told); err != nil {
