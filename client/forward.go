@@ -14,7 +14,8 @@ type Forward struct {
 	Topic     string
 	Partition int32
 	// Batch passed [record.Batch.VerifyProduced] and is the producer's from now on. The caller must not change the
-	// batch even after Done, because the producer may still be sending it.
+	// batch even after Done, because the producer may still be sending it. A node refuses a batch that fails
+	// [record.Batch.CheckLZ4].
 	//
 	// A batch that carries the identity of an idempotent producer keeps it, so that the cluster
 	// recognises it when that producer sends it again by another way. Any other batch travels

@@ -405,12 +405,12 @@ const lz4Descriptor = 4
 // setLZ4Checksum recomputes the header checksum of an LZ4 frame, over the bytes from position from. LZ4 specifies the
 // descriptor only. Kafka's message format 0 also includes the magic number, a bug that clients rely on.
 func setLZ4Checksum(frame []byte, from int) {
-	const contentSize, dictionary = 1 << 3, 1 << 0
+	const dictionary = 1 << 0
 	if len(frame) <= lz4Descriptor {
 		return
 	}
 	at := lz4Descriptor + 2
-	if frame[lz4Descriptor]&contentSize != 0 {
+	if frame[lz4Descriptor]&lz4ContentSize != 0 {
 		at += 8
 	}
 	if frame[lz4Descriptor]&dictionary != 0 {

@@ -17,6 +17,9 @@ func goesAsStored(b record.Batch) bool {
 	if b.Codec() == record.None || len(b) > kafkaMaxMessage || b.Count() != b.Span() { // a receiver takes no gaps
 		return false
 	}
+	if b.CheckLZ4() != nil { // A receiver takes these records only in a new batch.
+		return false
+	}
 	const framing = record.BatchHeaderSize + binary.MaxVarintLen32
 	large := false
 	for r, err := range b.Scan(record.ScanOptions{}) { // sizes only
@@ -43,7 +46,7 @@ func asProduced(stored record.Batch) record.Batch {
 // shrink returns the smallest encoding of a draft with one record. sent is the encoding that was too large.
 func (p *draft) shrink(sent record.Batch) record.Batch {
 	best := sent
-	if p.single != nil && len(p.single) < len(best) {
+	if p.single != nil && len(p.single) < len(best) && p.single.CheckLZ4() == nil {
 		best = asProduced(p.single)
 	}
 	if sent.Codec() != record.None {

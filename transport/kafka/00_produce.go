@@ -329,9 +329,12 @@ func checkProduced(b record.Batch) error {
 	return err
 }
 
-// checkRecords refuses a batch that no consumer could decode. It reads at most record.MaxDecompressed bytes, which bounds
-// the CPU time that a producer can cause.
+// checkRecords refuses a batch that Kafka's consumers could not decode. It reads at most record.MaxDecompressed bytes,
+// which bounds the CPU time that a producer can cause.
 func checkRecords(b record.Batch) error {
+	if err := b.CheckLZ4(); err != nil {
+		return err
+	}
 	for _, err := range b.Scan(record.ScanOptions{From: math.MaxInt64, MaxExpanded: record.MaxDecompressed}) {
 		if errors.Is(err, record.ErrCorrupt) {
 			return err

@@ -34,12 +34,15 @@ func (q *request) produce(may right[ProduceRequest]) {
 	})
 }
 
-// checkProduce finds what no broker could do with the request, and the batch that was
-// damaged on its way.
+// checkProduce finds what no broker could do with the request, a batch that was damaged on its way, and an LZ4
+// frame that would stop Kafka's consumers.
 func checkProduce(req *ProduceRequest) error {
 	if req.Acks != AcksAll && req.Acks != AcksLeader && req.Acks != AcksNone {
 		return fmt.Errorf("%w: acks is %d; it is -1 (all), 1 (leader) or 0 (none)", record.ErrInvalidRequest, req.Acks)
 	}
 	req.TimeoutMs = int32(timeout(req.TimeoutMs).Milliseconds())
-	return req.Batch.VerifyProduced()
+	if err := req.Batch.VerifyProduced(); err != nil {
+		return err
+	}
+	return req.Batch.CheckLZ4()
 }
