@@ -9,8 +9,18 @@ import * as zstd from '@bokuweb/zstd-wasm'
 
 const { Kafka, CompressionTypes, CompressionCodecs } = kafkajs
 CompressionCodecs[CompressionTypes.Snappy] = snappy
+
+// lz4js declares linked blocks, which Kafka and edged refuse. A batch below 4 MiB is a single block, so its frame may
+// declare independent blocks.
+function compressLZ4(plain) {
+  const descriptorAt = 4
+  const independentBlocksOf4MiB = [0x60, 0x70, 0x73] // The last byte is the checksum of the others.
+  const frame = Buffer.from(lz4.compress(plain))
+  frame.set(independentBlocksOf4MiB, descriptorAt)
+  return frame
+}
 CompressionCodecs[CompressionTypes.LZ4] = () => ({
-  compress: async (encoder) => Buffer.from(lz4.compress(encoder.buffer)),
+  compress: async (encoder) => compressLZ4(encoder.buffer),
   decompress: async (buffer) => Buffer.from(lz4.decompress(buffer)),
 })
 CompressionCodecs[CompressionTypes.ZSTD] = () => ({
