@@ -194,6 +194,35 @@ func (s *copying) start(m *copier) { m.program = m.client.run(s.t, m.args...) }
 var brokenProtocol = regexp.MustCompile(`(?i).*(unexpected error|unhandled error|unknown.?(server|broker).?error|` +
 	`out.?of.?order.?sequence|invalid.?txn.?state|in an invalid state|invalid.?(pid|producer.?id).?mapping|corrupt.?(message|record)).*`)
 
+// retriedSequence matches the warning of Java's producer, which Kafka Streams uses too, about a batch that it sends
+// again. When a node refuses a batch, the batches that are in flight behind that batch are out of sequence.
+var retriedSequence = regexp.MustCompile(`retrying \(\d+ attempts left\)\. Error: OUT_OF_ORDER_SEQUENCE_NUMBER`)
+
+// protocolComplaint returns the first line of a client's log that tells of a broken protocol, or "".
+func protocolComplaint(log string) string {
+	for _, line := range brokenProtocol.FindAllString(log, -1) {
+		if !retriedSequence.MatchString(line) {
+			return line
+		}
+	}
+	return ""
+}
+
+func TestProtocolComplaint_passesOverOnlyARetriedSequence(t *testing.T) {
+	const (
+		retrying = "WARN Got error produce response with correlation id 9 on topic-partition streams-0, " +
+			"retrying (2147483646 attempts left). Error: "
+		retried = retrying + "OUT_OF_ORDER_SEQUENCE_NUMBER"
+		corrupt = retrying + "CORRUPT_MESSAGE"
+		givenUp = "OutOfOrderSequenceException: The broker received an out of order sequence number."
+	)
+	for log, want := range map[string]string{retried: "", corrupt: corrupt, retried + "\n" + givenUp: givenUp} {
+		if got := protocolComplaint(log); got != want {
+			t.Errorf("the complaint in %q is %q, want %q", log, got, want)
+		}
+	}
+}
+
 // end kills a copier, and checks what it has said.
 func (s *copying) end(m *copier) {
 	_ = m.cmd.Process.Signal(syscall.SIGKILL) // fails only if it has ended
@@ -201,7 +230,7 @@ func (s *copying) end(m *copier) {
 	for _, line := range m.said {
 		s.ends[line]++
 	}
-	if said := brokenProtocol.FindString(m.stderr.String()); said != "" {
+	if said := protocolComplaint(m.stderr.String()); said != "" {
 		s.t.Errorf("%s says: %s", m.id(), said)
 	} else {
 		m.stderr.Reset() // a test that fails shows only the runs that matter
