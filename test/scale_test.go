@@ -51,6 +51,11 @@ func TestThousandPartitions(t *testing.T) {
 	ctl{nodes: c.nodes, stdin: "x\n"}.must(t, "produce", "big", "--partition", fmt.Sprint(partitions-1))
 }
 
+// leadershipsReturnWithin is the time after which a new cluster has come to rest. On a busy machine, another node than
+// the preferred leader may win a first election. That leadership returns after a minute, and the handover costs syncs.
+// A normal run of a test ends before that minute does.
+const leadershipsReturnWithin = 75 * time.Second
+
 // What an idle node takes of memory, processor and disk.
 func TestIdle_costsLittle(t *testing.T) {
 	notInShort(t)
@@ -59,7 +64,11 @@ func TestIdle_costsLittle(t *testing.T) {
 	eventually(t, "ready", one.ready)
 	c := startCluster(t, 3)
 	c.works()
-	pass(t, time.Duration(pick(3, 30))*time.Second)
+	settling := 3 * time.Second
+	if long {
+		settling = leadershipsReturnWithin
+	}
+	pass(t, settling)
 	syncs, cpu := c.nodes[0].metric("edged_storage_syncs_total"), c.nodes[0].cpu()
 	watched := time.Duration(pick(3, 60)) * time.Second
 	pass(t, watched)
