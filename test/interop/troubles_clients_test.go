@@ -44,7 +44,7 @@ func mqttVariants() (all []mqttVariant) {
 func (s *troubledSite) startMeters() {
 	libraries := installClients(s.t, meterLibraries...)
 	s.startScripts("Paho", libraries["paho"], "meter.py")
-	s.startScripts("MQTT.js", libraries["mqttjs"], "meter.mjs")
+	s.startScripts(mqttJS, libraries["mqttjs"], "meter.mjs")
 	s.startMosquittoTools()
 	bootstrap := strings.Join(s.knownHosts(), ":9092,") + ":9092"
 	s.startKafkaMeter("librdkafka", libraries["confluent"], bootstrap, readingTopic)
@@ -61,11 +61,12 @@ func (s *troubledSite) startMeters() {
 	s.startKafkaMeter("franz-go, proxied", libraries["kgo"], s.c.nodes[0].door, readingTopic)
 	transactional := libraries["java"]
 	transactional.login = []string{"PRODUCER_SETTINGS=transactional.id=meter", "ISOLATION_LEVEL=read_committed"}
-	s.startKafkaMeter("Java, transactions", transactional, bootstrap, transactionTopic)
+	s.startKafkaMeter(javaTransactions, transactional, bootstrap, transactionTopic)
 }
 
 func (s *troubledSite) addMeter(m meter) *meter {
 	m.prefix = fmt.Sprintf("m%02dk", len(s.meters))
+	m.defect = defectOf(m.name, s.trouble.name)
 	s.meters = append(s.meters, &m)
 	return &m
 }

@@ -11,10 +11,6 @@ import (
 	"time"
 )
 
-// droppedByMQTTJS is the error with which MQTT.js gives up new messages, if a connection closes while the client
-// repeats older messages.
-const droppedByMQTTJS = "Connection closed"
-
 // meter is a client that sends numbered readings and receives them again. It is a line of the table of troubles.
 type meter struct {
 	name string
@@ -38,7 +34,11 @@ type meter struct {
 	missesNothing bool
 	// excuse is empty unless the sender ends with an error when its broker is off for long. It then names the sender.
 	excuse string
+	// defect is the client's own defect that this trouble may bring out, or nil.
+	defect *clientDefect
 
+	// endedByDefect is the sender or the receiver once that defect has ended the program.
+	endedByDefect *program
 	// faults fail the test, and remarks do not. The table shows both.
 	faults, remarks []string
 }
@@ -86,10 +86,10 @@ func (m *meter) finalAnswers() meterAnswers {
 
 // checkRuns gives the meter a fault for each of its programs that has ended without an excuse.
 func (m *meter) checkRuns(writesHaveStopped bool) {
-	if m.receiver != m.sender && m.receiver.hasEnded() {
+	if m.receiver != m.sender && m.receiver.hasEnded() && !m.acceptDefect(m.receiver) {
 		m.fault("its receiver has ended")
 	}
-	if !m.sender.hasEnded() {
+	if !m.sender.hasEnded() || m.acceptDefect(m.sender) {
 		return
 	}
 	isExcused := m.excuse != "" && writesHaveStopped && m.sender.err != nil
@@ -101,14 +101,20 @@ func (m *meter) checkRuns(writesHaveStopped bool) {
 }
 
 // goesOnFrom returns an error until the meter has sent and received a reading with at least the number first, and has
-// caught up with the earlier readings.
+// caught up with the earlier readings. If a defect has ended one program, the other program still has to do its part.
 func (m *meter) goesOnFrom(first int64) error {
 	// The receiver of an excused sender still gets the readings of the other meters.
 	isOwnOrAny := func(reading string) bool { return strings.HasPrefix(reading, m.prefix) || m.sender.hasEnded() }
 	isNew := func(reading string) bool { return isFrom(first, reading) && isOwnOrAny(reading) }
 	answers := m.answers()
+	if m.endedByDefect == m.sender {
+		return m.hasReceivedAll(answers.acked)
+	}
 	if !m.answersAtEnd && !slices.ContainsFunc(slices.Collect(maps.Keys(answers.acked)), isNew) {
 		return errors.New("sends no more")
+	}
+	if m.endedByDefect == m.receiver {
+		return nil
 	}
 	received := consumed(m.receiver)
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(received)), isNew) {
@@ -126,6 +132,17 @@ func (m *meter) goesOnFrom(first int64) error {
 		namesReading := func(failure string) bool { return strings.HasPrefix(failure, reading) }
 		if !isAcked && !m.answersAtEnd && !slices.ContainsFunc(answers.failed, namesReading) {
 			return fmt.Errorf("has no answer to reading %d", number)
+		}
+	}
+	return nil
+}
+
+// hasReceivedAll returns an error until the receiver has got these readings.
+func (m *meter) hasReceivedAll(readings map[string]at) error {
+	received := consumed(m.receiver)
+	for reading := range readings {
+		if received[reading] == 0 {
+			return fmt.Errorf("has not received %s", reading)
 		}
 	}
 	return nil
@@ -154,7 +171,7 @@ func (m *meter) checkStored(tr trouble, answers meterAnswers, log storedTopic) {
 	m.count(len(v.lost), "lost", true)
 	m.count(v.twice, "twice", m.isIdempotent || (m.hasQoS2 && tr.isPlanned))
 	m.count(v.disordered, "out of order", m.isIdempotent)
-	isNodesDoing := func(failure string) bool { return !strings.HasSuffix(failure, droppedByMQTTJS) }
+	isNodesDoing := func(failure string) bool { return !m.isDroppedByMQTTJS(failure) }
 	m.count(len(answers.failed), "given up", !tr.failsReadings && slices.ContainsFunc(answers.failed, isNodesDoing))
 	if len(m.faults) > 0 {
 		m.sender.t.Logf("%s: lost %q, given up %q", m.name, v.lost, answers.failed)

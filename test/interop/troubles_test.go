@@ -145,15 +145,25 @@ func (tr trouble) run(t *testing.T) {
 	}
 	s.c.connect()
 	logs := map[string]storedTopic{}
+	nodeLogs := s.nodeLogs()
 	for _, m := range meters {
 		if _, isRead := logs[m.topic]; !isRead {
 			logs[m.topic] = s.c.read(m.topic)
 		}
 		m.checkGivesNothingUpFrom(firstAfterwards, answered[m])
 		m.checkStored(tr, answered[m], logs[m.topic])
+		m.checkDefectsCause(nodeLogs)
 		s.report(m, waited[m])
 	}
 	s.reportIgnoredRedirects()
+}
+
+func (s *troubledSite) nodeLogs() string {
+	var all strings.Builder
+	for _, n := range s.c.nodes {
+		all.WriteString(nodeproc.ReadLog(n.log()))
+	}
+	return all.String()
 }
 
 func printCell(name, cell string) { fmt.Printf("%s%s|%s\n", cellLine, name, cell) }
