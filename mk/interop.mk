@@ -50,11 +50,15 @@ bench-mqtt: ## serve the same MQTT clients by edged, mosquitto and NATS, and pri
 
 .PHONY: bench-peers
 bench-peers: ## measure edged beside Apache Kafka, NATS and mosquitto, and print tables (Java 17, Maven; CHART=FILE draws one)
-	cd test/interop && PEERS=1 CHART=$(abspath $(CHART)) go test -count=1 -v -timeout 60m -run 'Test(Peers|PeersOnCards|Links)$$' .
+	cd test/interop && PEERS=1 CHART=$(abspath $(CHART)) go test -count=1 -v -timeout 60m -run 'Test(Peers|PeersOnCards|PeersElection|Links)$$' .
 
 .PHONY: bench-peers-card
-bench-peers-card: ## run only the part of bench-peers that is on slow cards (root; SHORT=1 only tries it)
+bench-peers-card: ## run only the loads and starts of bench-peers that are on slow cards (root; SHORT=1 only tries it)
 	cd test/interop && PEERS=1 $(TEST) -count=1 -v -timeout $(TIMEOUT) -run 'TestPeersOnCards$$' .
+
+.PHONY: bench-peers-election
+bench-peers-election: ## run only the election of bench-peers that is beside a slow card (root; SHORT=1 only tries it)
+	cd test/interop && PEERS=1 $(TEST) -count=1 -v -timeout $(TIMEOUT) -run 'TestPeersElection$$' .
 
 .PHONY: interop-kafka
 interop-kafka: ## compare edged's answers with those of Apache Kafka (Java 17, Maven)

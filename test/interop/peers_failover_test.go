@@ -102,9 +102,18 @@ func (s peerSystem) avoidController(t *testing.T) (p peerProbe) {
 	return p
 }
 
-// failOver sends SIGKILL or SIGSTOP to a topic's leader, and returns the time until the next record is acknowledged.
+// peerFailure is a way in which a topic's leader fails.
+type peerFailure struct {
+	signal  syscall.Signal // signal is SIGKILL or SIGSTOP.
+	records int            // records is how many records are written before the failure, and again after it.
+	// hinder, if set, is called just before the signal, with the leader's index. The hindrance is lifted when the
+	// next record is acknowledged.
+	hinder func(leader int) (lift func())
+}
+
+// failOver makes a topic's leader fail, and returns the time until the next record is acknowledged.
 // Then it brings the node back, and reads all records.
-func (s peerSystem) failOver(t *testing.T, signal syscall.Signal) time.Duration {
+func (s peerSystem) failOver(t *testing.T, failure peerFailure) time.Duration {
 	p := s.avoidController(t)
 	defer p.close()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout)
@@ -119,17 +128,23 @@ func (s peerSystem) failOver(t *testing.T, signal syscall.Signal) time.Duration 
 			acked = append(acked, value)
 		}
 	}
-	write(failoverRecords)
-	victim := s.nodes[s.awaitInSync(t, p)]
+	write(failure.records)
+	leader := s.awaitInSync(t, p)
+	victim := s.nodes[leader]
 	awaitCalm(t, []peerSystem{s})
+	lift := func() {}
+	if failure.hinder != nil {
+		lift = failure.hinder(leader)
+	}
 
 	began := time.Now()
-	haltProcess(t, victim.pid(), signal)
+	haltProcess(t, victim.pid(), failure.signal)
 	write(1)
 	took := time.Since(began)
 
-	write(failoverRecords)
-	if signal == syscall.SIGKILL {
+	lift()
+	write(failure.records)
+	if failure.signal == syscall.SIGKILL {
 		victim.kill()
 		victim.launch()
 		victim.awaitPort(t)

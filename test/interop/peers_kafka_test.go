@@ -83,7 +83,8 @@ func compareWithKafka(t *testing.T, nats string) (all []compared) {
 
 	// The kills come last, because they leave cold JVMs.
 	failover := func(title string, signal syscall.Signal) {
-		row := timeTrials(title, clusters, func(s peerSystem) time.Duration { return s.failOver(t, signal) })
+		failure := peerFailure{signal: signal, records: failoverRecords}
+		row := timeTrials(title, clusters, func(s peerSystem) time.Duration { return s.failOver(t, failure) })
 		failovers = slices.Insert(failovers, 0, row)
 	}
 	failover("next acknowledgement after the leader freezes", syscall.SIGSTOP)
@@ -192,16 +193,25 @@ func medianMiB(t *testing.T, s peerSystem, field string) float64 {
 	return sizes[len(sizes)/2]
 }
 
-// timeTrials gives the systems their trials in turns. A cell has the median and the range.
-func timeTrials(title string, systems []peerSystem, trial func(peerSystem) time.Duration) peerRow {
+// takeTrials gives the systems their trials in turns, and returns the sorted seconds of each system.
+func takeTrials(systems []peerSystem, trial func(peerSystem) time.Duration) [][]float64 {
 	seconds := make([][]float64, len(systems))
 	for range peerRounds() {
 		for i, s := range systems {
 			seconds[i] = append(seconds[i], trial(s).Seconds())
 		}
 	}
+	for i := range seconds {
+		slices.Sort(seconds[i])
+	}
+	return seconds
+}
+
+// timeTrials makes a row of takeTrials. A cell has the median and the range.
+func timeTrials(title string, systems []peerSystem, trial func(peerSystem) time.Duration) peerRow {
+	seconds := takeTrials(systems, trial)
 	return newPeerRow(title, systems, func(i int) string {
-		sorted := slices.Sorted(slices.Values(seconds[i]))
+		sorted := seconds[i]
 		return fmt.Sprintf("%.2f s (%.2f to %.2f)", sorted[len(sorted)/2], sorted[0], sorted[len(sorted)-1])
 	})
 }

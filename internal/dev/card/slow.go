@@ -11,6 +11,13 @@ const slowSize = 8 << 30
 // The test is skipped where there can be no card.
 func Slow(t testing.TB) string {
 	t.Helper()
+	_, dir := NewSlow(t)
+	return dir
+}
+
+// NewSlow is Slow for a test that changes the card later. It returns the card and its directory.
+func NewSlow(t testing.TB) (*Card, string) {
+	t.Helper()
 	if err := Available(); err != nil {
 		t.Skipf("NOT RUN: %v", err)
 	}
@@ -30,5 +37,5 @@ func Slow(t testing.TB) string {
 	if err := c.Mount(dir); err != nil {
 		t.Fatal(err)
 	}
-	return dir
+	return c, dir
 }
