@@ -3,6 +3,7 @@
 package interop
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -18,6 +19,9 @@ const (
 	slowedFlush = 600 * time.Millisecond
 	// slowedAtMost is how long that card stays slow, so that a system that elects no leader still ends its trial.
 	slowedAtMost = 25 * time.Second
+	// slowedAckWait takes the place of natsTimeout for a write. A client that waits for less than a slow sync would
+	// miss the acknowledgements of a new leader.
+	slowedAckWait = 10 * time.Second
 	// electionRecords takes the place of failoverRecords, because Kafka writes only a few records a second on cards.
 	electionRecords = 5
 )
@@ -32,11 +36,11 @@ func TestPeersElection(t *testing.T) {
 	cards := peerCards{}
 	newCard := func() string { return cards.add(t) }
 	durable, _ := kafkaPeersIn(t, newCard, 3)
-	systems := []peerSystem{
-		edgedPeerIn(t, newCard, edged(t), 3, true),
-		durable,
-		natsPeerIn(t, newCard, natsServer(t), 3, true),
+	nats := natsPeerIn(t, newCard, natsServer(t), 3, true)
+	nats.probe = func(ctx context.Context, topic string) (peerProbe, error) {
+		return newNATSProbe(ctx, nats.addrs(), topic, slowedAckWait)
 	}
+	systems := []peerSystem{edgedPeerIn(t, newCard, edged(t), 3, true), durable, nats}
 	defer killPeers(systems...) // A card cannot be unmounted while its node runs.
 	trial := func(s peerSystem) time.Duration {
 		slowSurvivor := func(leader int) func() { return slowDown(cards.of(t, s.plainFollower(t, leader))) }
@@ -47,15 +51,16 @@ func TestPeersElection(t *testing.T) {
 	seconds := takeTrials(systems, trial)
 	cell := func(i int) string { return electionCell(seconds[i]) }
 	row := newPeerRow("next acknowledgement after `kill -9` of the leader", systems, cell)
-	title := fmt.Sprintf("three nodes, on cards whose flush takes %v, but %v on one survivor", card.SlowFlush, slowedFlush)
+	title := fmt.Sprintf("three nodes, with flushes of %v, but %v on one survivor", card.SlowFlush, slowedFlush)
 	printPeerRows(title, systems, []peerRow{row})
 	fmt.Printf(`
 - Figures are medians of %d rounds, with their range in brackets.
 - The card becomes slow just before the kill, when all replicas are in sync. It stays slow until the acknowledgement,
   or for %v at most.
 - Kafka's active controller is neither the killed broker nor the broker with the slow card.
+- nats.go waits %v for an acknowledgement, and retries after %v if the stream has no leader.
 - After each election, every acknowledged record was read back once and in order.
-`, peerRounds(), slowedAtMost)
+`, peerRounds(), slowedAtMost, slowedAckWait, peerRetry)
 }
 
 // electionCell gives the median and the range of sorted times. A time beyond slowedAtMost is not given, because the

@@ -265,9 +265,10 @@ type natsProbe struct {
 	stream   jetstream.Stream
 	topic    string
 	replicas int
+	ackWait  time.Duration // ackWait is how long a write waits for its acknowledgement before it tries again.
 }
 
-func newNATSProbe(ctx context.Context, addrs []string, topic string) (peerProbe, error) {
+func newNATSProbe(ctx context.Context, addrs []string, topic string, ackWait time.Duration) (peerProbe, error) {
 	conn, err := nats.Connect("nats://"+strings.Join(addrs, ",nats://"), nats.Timeout(natsTimeout),
 		nats.PingInterval(natsTimeout), nats.ReconnectWait(peerRetry), nats.MaxReconnects(-1))
 	if err != nil {
@@ -285,14 +286,14 @@ func newNATSProbe(ctx context.Context, addrs []string, topic string) (peerProbe,
 		conn.Close()
 		return nil, err
 	}
-	return natsProbe{js: js, stream: stream, topic: topic, replicas: len(addrs)}, nil
+	return natsProbe{js: js, stream: stream, topic: topic, replicas: len(addrs), ackWait: ackWait}, nil
 }
 
 func (p natsProbe) close() { p.js.Conn().Close() }
 
 func (p natsProbe) write(ctx context.Context, value string) error {
 	return nodeproc.Await(waitTimeout, peerRetry, func() error {
-		ctx, cancel := context.WithTimeout(ctx, natsTimeout)
+		ctx, cancel := context.WithTimeout(ctx, p.ackWait)
 		defer cancel()
 		_, err := p.js.Publish(ctx, p.topic, []byte(value), jetstream.WithMsgID(value), jetstream.WithRetryAttempts(0))
 		return err

@@ -184,7 +184,9 @@ func natsPeerIn(t *testing.T, newDir func() string, program string, nodes int, d
 		}
 		s.nodes = append(s.nodes, natsNode(t, program, file, clients[i]))
 	}
-	s.probe = func(ctx context.Context, topic string) (peerProbe, error) { return newNATSProbe(ctx, clients, topic) }
+	s.probe = func(ctx context.Context, topic string) (peerProbe, error) {
+		return newNATSProbe(ctx, clients, topic, natsTimeout)
+	}
 	nc, err := nats.Connect("nats://" + strings.Join(clients, ",nats://"))
 	if err != nil {
 		t.Fatal(err)
