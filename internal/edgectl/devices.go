@@ -143,7 +143,7 @@ func deviceState(d devices.Device) string {
 	return "unwatched"
 }
 
-// summaryText returns a device's main values, or what is wrong with the device.
+// summaryText returns a device's main values, or what is wrong with the device, and then the owner's own interval.
 // Only in a complete list do old values show that the device is silent.
 func summaryText(d devices.Device, isComplete bool) string {
 	if d.Dead {
@@ -161,7 +161,12 @@ func summaryText(d devices.Device, isComplete bool) string {
 		}
 		text = prefix + text
 	}
-	return cmp.Or(d.Why, text)
+	text = cmp.Or(d.Why, text)
+	hasOwnersInterval := d.Watched && d.Choices.ExpectMs > 0
+	if hasOwnersInterval {
+		return strings.TrimSpace(text + " (" + d.Watch + ")")
+	}
+	return text
 }
 
 func mainValuesOf(d devices.Device) []devices.Value {
