@@ -112,7 +112,8 @@ func (t *Table) mostDispensable() int {
 		sizes[source{w.network, w.Protocol}]++
 	}
 	const oldest = 0
-	surplus := slices.IndexFunc(t.rows, func(w *row) bool { return sizes[source{w.network, w.Protocol}] > maxPerAddress })
+	isSurplus := func(w *row) bool { return sizes[source{w.network, w.Protocol}] > maxPerAddress }
+	surplus := slices.IndexFunc(t.rows, isSurplus)
 	return max(surplus, oldest)
 }
 
