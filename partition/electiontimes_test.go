@@ -219,7 +219,7 @@ func (story electionStory) play(t *testing.T, seed uint64) Time {
 }
 
 func TestElections_keepTheirTimes(t *testing.T) {
-	testrun.SkipIn(t, testrun.Quick, "a median needs many seeds")
+	testrun.SkipIn(t, testrun.Quick|testrun.Slowed|testrun.Bits32, "a median needs many seeds")
 	for _, story := range electionStories {
 		t.Run(story.name, func(t *testing.T) {
 			var times []float64
