@@ -170,7 +170,7 @@ func TestCheckLZ4_acceptsWhatTheBuilderMakes(t *testing.T) {
 	}
 }
 
-// The messages of an old client are compressed anew, so their frame needs no check.
+// The messages of an old client are compressed again, so their frame needs no check.
 func TestCheckLZ4_acceptsWhatOldClientsSend(t *testing.T) {
 	for _, format := range []MessageFormat{MessagesV0, MessagesV1} {
 		inner := appendMessage(nil, format, 0, 0, 1, nil, make([]byte, 4<<10))

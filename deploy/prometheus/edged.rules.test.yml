@@ -281,7 +281,7 @@ tests:
             exp_annotations:
               summary: "pi1 sees 8 partitions that take no records: too many of their nodes are away, or an election does not end"
               condition: &condition "Some partitions have had no leader for 1 minute, so clients can neither write to them nor read from them. The alert's value is their number, as `edgectl status` shows it. That number leaves out edged's internal partitions, so the value is 0 if only internal partitions lack a leader."
-              description: &description "Run `edgectl status`, and start the nodes that it shows as away. If a majority of the nodes is gone for good, run `edgectl node recover --dry-run`, which shows how the remaining nodes could continue."
+              description: &description "Run `edgectl status`, and start the nodes that it shows as away. If a majority of the nodes is permanently lost, run `edgectl node recover --dry-run`, which shows how the remaining nodes could continue."
           - exp_labels: {instance: pi2, severity: critical}
             exp_annotations:
               summary: "pi2 sees internal partitions that take no records: too many of their nodes are away, or an election does not end"

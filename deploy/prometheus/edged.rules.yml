@@ -65,7 +65,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees {{ if $value }}{{ $value }}{{ else }}internal{{ end }} partitions that take no records: too many of their nodes are away, or an election does not end"
           condition: "Some partitions have had no leader for 1 minute, so clients can neither write to them nor read from them. The alert's value is their number, as `edgectl status` shows it. That number leaves out edged's internal partitions, so the value is 0 if only internal partitions lack a leader."
-          description: "Run `edgectl status`, and start the nodes that it shows as away. If a majority of the nodes is gone for good, run `edgectl node recover --dry-run`, which shows how the remaining nodes could continue."
+          description: "Run `edgectl status`, and start the nodes that it shows as away. If a majority of the nodes is permanently lost, run `edgectl node recover --dry-run`, which shows how the remaining nodes could continue."
       - alert: EdgedUnderReplicated
         expr: edged_under_replicated > 0
         for: 10m
@@ -91,7 +91,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not connected with all other nodes of its cluster"
           condition: "For 10 minutes, a node has had no connection to another node of its cluster. A node that you have removed does not count."
-          description: "Run `edgectl status` to see which node is missing, and check that node's power and network. If the node is gone for good, remove it with `edgectl node remove NODE`."
+          description: "Run `edgectl status` to see which node is missing, and check that node's power and network. If the node is permanently lost, remove it with `edgectl node remove NODE`."
       - alert: EdgedLinkPauses
         expr: edged_pausing_links > 0
         for: 15m
@@ -144,7 +144,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows of dead MQTT devices; edgectl devices names them"
           condition: "At least one MQTT device counts as dead: for example, it used to report regularly and has fallen silent."
-          description: "Run `edgectl devices`, which lists the dead devices first, and check their power and their connection. If a device is gone for good, run `edgectl devices forget DEVICE`."
+          description: "Run `edgectl devices`, which lists the dead devices first, and check their power and their connection. If you have removed a device, run `edgectl devices forget DEVICE`."
       - alert: EdgedDiskFull
         expr: edged_disk_full == 1
         for: 1m

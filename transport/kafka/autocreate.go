@@ -155,7 +155,7 @@ func (q *call) tryToCreate(ctx context.Context, batch *creationBatch, t *askedTo
 	return true
 }
 
-// whyNotTried returns the error of an unknown topic that is not in the batch. The client is told to wait only if a
+// whyNotTried returns the error of an unknown topic that is not in the batch. The error asks for a retry only if a
 // later request can create the topic.
 func (q *call) whyNotTried(name string, noRoom bool) error {
 	if noRoom || rights.IsReservedTopic(name) || q.conn.s.cfg.Desk.OnNewTopic(q.conn.Who, name) != nil {
