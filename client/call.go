@@ -34,6 +34,16 @@ func (c *Client) ask(ctx context.Context, r route, req, resp wire.Message) error
 	return c.do(ctx, r, attempt, info.API, req, resp)
 }
 
+// askPage is ask for one page of a list, with a timeout for that page. A timeout of 0 is none.
+func (c *Client) askPage(ctx context.Context, r route, req, resp wire.Message, timeout time.Duration) error {
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	return c.ask(ctx, r, req, resp)
+}
+
 // timeoutMs returns the time until ctx's deadline.
 func timeoutMs(ctx context.Context) int32 {
 	left := defaultAdminTimeout

@@ -49,7 +49,8 @@ func (a Admin) GroupsAt(ctx context.Context, addr string) (all []wire.GroupListi
 
 func (a Admin) groupsOn(ctx context.Context, r route, pageTimeout time.Duration) (all []wire.GroupListing, err error) {
 	for after := ""; ; {
-		resp, err := a.groupsAfter(ctx, r, after, pageTimeout)
+		var resp wire.ListGroupsResponse
+		err := a.c.askPage(ctx, r, &wire.ListGroupsRequest{After: after}, &resp, pageTimeout)
 		if err != nil {
 			return nil, err
 		}
@@ -59,19 +60,6 @@ func (a Admin) groupsOn(ctx context.Context, r route, pageTimeout time.Duration)
 		}
 		after = resp.Groups[len(resp.Groups)-1].Group
 	}
-}
-
-// groupsAfter asks for one page. A timeout of 0 is none.
-func (a Admin) groupsAfter(
-	ctx context.Context, r route, after string, timeout time.Duration,
-) (resp wire.ListGroupsResponse, err error) {
-	if timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
-	err = a.c.ask(ctx, r, &wire.ListGroupsRequest{After: after}, &resp)
-	return resp, err
 }
 
 // Group describes a consumer group, or tells why not: record.ErrUnknownGroup.

@@ -85,7 +85,8 @@ func (a Admin) openTransactionsOn(
 	ctx context.Context, r route, pageTimeout time.Duration,
 ) (all []wire.OpenTransaction, err error) {
 	for after := (wire.OpenTransaction{}); ; {
-		page, err := a.openTransactionsAfter(ctx, r, after, pageTimeout)
+		var page wire.OpenTransactionsResponse
+		err := a.c.askPage(ctx, r, &wire.OpenTransactionsRequest{After: after}, &page, pageTimeout)
 		if err != nil {
 			return nil, err
 		}
@@ -95,19 +96,6 @@ func (a Admin) openTransactionsOn(
 		}
 		after = all[len(all)-1]
 	}
-}
-
-// openTransactionsAfter asks for one page. A timeout of 0 is none.
-func (a Admin) openTransactionsAfter(
-	ctx context.Context, r route, after wire.OpenTransaction, timeout time.Duration,
-) (page wire.OpenTransactionsResponse, err error) {
-	if timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
-	err = a.c.ask(ctx, r, &wire.OpenTransactionsRequest{After: after}, &page)
-	return page, err
 }
 
 // AbortInPartition aborts one of OpenTransactions in its partition alone. Use it only if no coordinator knows the
