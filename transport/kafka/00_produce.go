@@ -350,7 +350,8 @@ func (p *produceOp) answerPartition(topic string, out *kmsg.ProduceResponseTopic
 	p.listTopic(topic, r.Err)
 	if r.Err != nil {
 		p.conn.countRefusal(p.clientID, refusals.OfBatch(topic, out.Partition, r.Err))
-		if errors.Is(r.Err, record.ErrInvalidRequest) { // of a batch, once its topic's settings are known
+		// The leader finds some faults of a batch only by its topic's settings. Those faults have no code of Kafka yet.
+		if errors.Is(r.Err, record.ErrInvalidRequest) && !errors.Is(r.Err, kerr.InvalidRecord) {
 			r.Err = fmt.Errorf("%w: %w", kerr.InvalidRecord, r.Err)
 		}
 		part := ""

@@ -24,6 +24,9 @@ func TestProduce_refusesLinkedLZ4Blocks(t *testing.T) {
 	if p.ErrorCode != kerr.InvalidRecord.Code || !strings.Contains(deref(p.ErrorMessage), "the blocks are linked") {
 		t.Errorf("got error %d, %q", p.ErrorCode, deref(p.ErrorMessage))
 	}
+	if strings.Count(deref(p.ErrorMessage), kerr.InvalidRecord.Message) != 1 {
+		t.Errorf("the message does not name the code once: %q", deref(p.ErrorMessage))
+	}
 	if len(b.broker.produced) > 0 {
 		t.Error("the batch has reached the broker")
 	}
