@@ -214,15 +214,18 @@ func partitionOfMove(m wire.Move) record.TopicPartition {
 func (r moveRun) listMoves(ctx context.Context) ([]wire.Move, error) {
 	// Both questions wait for a silent node, so they are asked together.
 	silent := make(chan []record.NodeID, 1)
-	go func() { silent <- findSilent(r.c, r.cl, r.nodes) }()
+	go func() { silent <- findSilent(ctx, r.cl, r.nodes) }()
 	moves, err := r.cl.Moves(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var needed []record.NodeID
 	for _, m := range moves {
 		needed = append(needed, m.From...)
 		needed = append(needed, m.To...)
 	}
 	noteMissing(r.c, r.nodes, <-silent, needed, "the bytes of its replicas are not counted")
-	return moves, err
+	return moves, nil
 }
 
 func partitionMoves(c *cli.Context) error {

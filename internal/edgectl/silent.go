@@ -42,11 +42,15 @@ func noteSilent(c *cli.Context, name, consequence string) {
 	prompt(c).Warn(fmt.Sprintf("node %s does not answer; %s", name, consequence))
 }
 
-// findSilent returns the nodes that seem alive and do not answer in time. A node that gathers figures from the other
-// nodes does not say whose figures are missing. The question has a timeout of its own: at the end of a listing's time,
-// every node would seem silent.
-func findSilent(c *cli.Context, cl client.Admin, nodes []wire.Node) (silent []record.NodeID) {
-	for _, answer := range describeLive(c.Context, cl, nodes) {
+// findSilent returns the nodes for records that seem alive and do not answer in time. A node that gathers figures from
+// the other nodes does not say whose figures are missing.
+func findSilent(ctx context.Context, cl client.Admin, nodes []wire.Node) (silent []record.NodeID) {
+	holders := slices.DeleteFunc(slices.Clone(nodes), func(n wire.Node) bool { return n.Witness })
+	answers := describeLive(ctx, cl, holders)
+	if ctx.Err() != nil { // The command's time has ended first, so a healthy node may have missed it too.
+		return nil
+	}
+	for _, answer := range answers {
 		if errors.Is(answer.Err, context.DeadlineExceeded) {
 			silent = append(silent, answer.Node.ID)
 		}

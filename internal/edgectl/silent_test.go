@@ -169,10 +169,30 @@ func TestConsume_goesOnAfterACommitThatTimedOut(t *testing.T) {
 // movingBroker is a troubledBroker with moves. It knows the size of every topic but lonely.
 type movingBroker struct {
 	*troubledBroker
-	moves []wire.Move
+	moves           []wire.Move
+	movesErr        error
+	silentIsWitness bool
 }
 
-func (b movingBroker) Moves(context.Context) ([]wire.Move, error) { return b.moves, nil }
+func (b movingBroker) Moves(context.Context) ([]wire.Move, error) { return b.moves, b.movesErr }
+
+func (b movingBroker) Metadata(ctx context.Context, names []string) (wire.Metadata, error) {
+	md, err := b.troubledBroker.Metadata(ctx, names)
+	md.Nodes[1].Witness = b.silentIsWitness
+	return md, err
+}
+
+// serveMoving runs the broker with one topic, and returns the option that names the broker.
+func serveMoving(t *testing.T, b movingBroker, topic string) (nodeOption string) {
+	t.Helper()
+	addr, stop := serveChanged(t, func(fake *fakeBroker) wire.Config {
+		b.fakeBroker = fake
+		return wire.Config{Broker: b}
+	})
+	t.Cleanup(stop)
+	mustRun(t, "", "topic create "+topic+" --node "+addr)
+	return " --node " + addr
+}
 
 func (b movingBroker) TopicSizes(ctx context.Context, names []string) (sizes []wire.TopicSize, err error) {
 	md, err := b.Metadata(ctx, names)
@@ -198,25 +218,39 @@ func TestTopicsAndMoves_nameASilentNodeWhoseFiguresAreMissing(t *testing.T) {
 		"topics, frozen":             {true, "lonely", nil, "topic list", true},
 		"topics, dead":               {false, "lonely", nil, "topic list --json", true},
 		"topics, all sizes known":    {false, "t", nil, "topic list", false},
-		"moves, frozen":              {true, "t", nil, "partition moves --json --timeout 1s", true},
+		"topics, time ends first":    {true, "lonely", nil, "topic list --timeout 1500ms", false},
+		"moves, frozen":              {true, "t", nil, "partition moves --json", true},
 		"moves, dead":                {false, "t", toSilent, "partition moves", true},
 		"moves, dead and not needed": {false, "t", nil, "partition moves", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := movingBroker{&troubledBroker{}, test.moves}
-			addr, stop := serveChanged(t, func(fake *fakeBroker) wire.Config {
-				b.fakeBroker = fake
-				return wire.Config{Broker: b}
-			})
-			t.Cleanup(stop)
-			mustRun(t, "", "topic create "+test.topic+" --node "+addr)
+			b := movingBroker{troubledBroker: &troubledBroker{}, moves: test.moves}
+			at := serveMoving(t, b, test.topic)
 			b.seemsAlive.Store(test.seemsAlive)
-			out, errOut, code := edgectl(t, "", test.line+" --node "+addr)
+			out, errOut, code := edgectl(t, "", test.line+at)
 			isNamed := strings.Contains(errOut, "node pi2 does not answer")
 			isBrokenJSON := strings.Contains(test.line, "--json") && !json.Valid([]byte(out))
 			if code != 0 || isNamed != test.isNamed || isBrokenJSON || strings.Contains(errOut, "pi1") {
 				t.Errorf("exit code %d\n%s%s", code, out, errOut)
 			}
 		})
+	}
+}
+
+func TestMoves_nameNoSilentWitness(t *testing.T) {
+	b := movingBroker{troubledBroker: &troubledBroker{}, silentIsWitness: true}
+	at := serveMoving(t, b, "t")
+	b.seemsAlive.Store(true)
+	if _, errOut, code := edgectl(t, "", "partition moves"+at); code != 0 || errOut != "" {
+		t.Errorf("exit code %d, stderr %q", code, errOut)
+	}
+}
+
+func TestMoves_failWithOneJSONObjectBesideASilentNode(t *testing.T) {
+	b := movingBroker{troubledBroker: &troubledBroker{}, movesErr: record.ErrRefused}
+	at := serveMoving(t, b, "t")
+	b.seemsAlive.Store(true)
+	if _, errOut, code := edgectl(t, "", "partition moves --json"+at); code == 0 || !json.Valid([]byte(errOut)) {
+		t.Errorf("exit code %d, stderr %q", code, errOut)
 	}
 }

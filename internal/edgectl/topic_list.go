@@ -101,7 +101,7 @@ func measureTopics(
 		}
 	}
 	if len(needed) > 0 {
-		noteMissing(c, nodes, findSilent(c, cl, nodes), needed, "some sizes may be unknown until it does")
+		noteMissing(c, nodes, findSilent(ctx, cl, nodes), needed, "some sizes may be unknown until it does")
 	}
 	return stored
 }
