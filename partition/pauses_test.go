@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"edged/internal/dev/seeds"
+	"edged/record"
 )
 
 const ms = time.Millisecond
@@ -211,4 +212,38 @@ func TestPauses_clocksDrift(t *testing.T) {
 			t.Fatalf("after %v: pauses of %v", at, got)
 		}
 	}
+}
+
+// After a short cut, one voter may have seen an outage and the other voter a failover. Their campaign orders then
+// differ, and in about half of the groups each voter takes itself for the first.
+func TestPauses_twoVotersThatBothComeFirstElectALeader(t *testing.T) {
+	eachSeed(t, 20, func(t *testing.T, seed uint64) {
+		s := newSim(t, seed, 2, func(s *sim) { s.faults.fifo = true })
+		groups := s.ready(8)
+		s.learnPauses(groups)
+
+		s.faults.cut[[2]int{0, 1}] = true
+		s.faults.cut[[2]int{1, 0}] = true
+		s.run(30 * time.Second)
+		clear(s.faults.cut)
+		s.await("all led", 30*time.Second, func() bool {
+			for _, g := range groups {
+				s.group(1, g).election.isFailover = true
+			}
+			return s.led(groups...)()
+		})
+	})
+}
+
+// learnPauses lets both nodes of a pair learn that their link pauses. It ends with equal logs and a steady delay.
+func (s *sim) learnPauses(groups []record.GroupID) {
+	s.faults.delay = s.radio
+	for s.nodes[0].core.pause == 0 || s.nodes[1].core.pause == 0 {
+		if l := s.leader(groups[0]); l >= 0 {
+			s.produce(l, s.newRecord(groups[0], AcksAll))
+		}
+		s.run(time.Second)
+	}
+	s.faults.delay = func(_, _ int) Time { return 100 * ms }
+	s.await("all equal", time.Minute, s.settled(groups...))
 }
