@@ -195,7 +195,7 @@ func TestProgress_aFullDiskStaysOneNodesProblem(t *testing.T) {
 		full := w.machines[2]
 		full.squeeze(tightBelow - 1<<20)
 		time.Sleep(2 * partition.DefaultTiming().InSync) // a replica may take so long to count as lagging
-		w.awaitStall("the replication of", "(n3)", "is full")
+		w.awaitStall("the replication of", "to n3 is stalled", "is full")
 		w.awaitTrimmed(w.lives()[:2])
 		w.change(liveWithin, func(ctx context.Context, b wire.Broker) error {
 			_, err := b.CreateTopic(ctx, wire.CreateTopicRequest{Name: "new", Partitions: 6, Replication: 1})
@@ -214,7 +214,7 @@ func TestProgress_aFullDiskStaysOneNodesProblem(t *testing.T) {
 func TestProgress_aBrokenLinkIsAStall(t *testing.T) {
 	runLong(t, profile{nodes: []int{3}, steps: 1, pause: time.Second, before: quietMix, actions: []action{{1, func(w *world) {
 		w.net.Cut(w.machines[0].addr(), w.machines[2].addr())
-		w.awaitStall("n1: the replication with", "(n3)", "check the network")
+		w.awaitStall("n1: the replication with n3 is stalled", "check the network")
 	}}}})
 }
 
