@@ -247,3 +247,20 @@ func (s *sim) learnPauses(groups []record.GroupID) {
 	s.faults.delay = func(_, _ int) Time { return 100 * ms }
 	s.await("all equal", time.Minute, s.settled(groups...))
 }
+
+// A pause ends with a burst: a late Raft message of a leader that has stepped down, and then many leader lists. All
+// those lists come too soon after the message to count.
+func TestPauses_aBurstOfEarlyListsDelaysNoLaterList(t *testing.T) {
+	s := newSim(t, 1, 2)
+	s.ready(1)
+	s.await("all equal", time.Second, s.settled(1))
+	follower := s.nodes[1-s.leader(1)].core
+	toLeader := follower.peers[0]
+	emptyList := []byte{itemLeaderList, 0, 0, 0, 0}
+	for range 8 {
+		follower.handleItems(toLeader, emptyList)
+	}
+	if got := toLeader.mismatch.threshold; got != mismatchThreshold {
+		t.Errorf("the next list is requested after %d heartbeats, not after %d", got, mismatchThreshold)
+	}
+}

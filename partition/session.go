@@ -637,9 +637,15 @@ func (c *Core) reconcileLeaders(s *session, led map[record.GroupID]uint64) {
 		if listed && g.damaged == nil && (!follows || g.raft.term != term) && len(wake) < maxListed {
 			wake = append(wake, g.id)
 		}
-		// The list may predate the last election, so drop a leader only if it has been known for some time.
-		if follows && (!listed || term < g.raft.term) && c.now-g.raft.leadSince > c.peerTimeout(s, c.cfg.Timing.DeadBusy) {
+		if !follows || (listed && term >= g.raft.term) {
+			continue
+		}
+		// The list may predate the last election, so drop a leader only if it has been known for some time. Otherwise
+		// the next list decides, and no backoff may delay that list.
+		if c.now-g.raft.leadSince > c.peerTimeout(s, c.cfg.Timing.DeadBusy) {
 			c.forgetLeader(g, "node "+s.node.String()+" no longer leads it")
+		} else {
+			s.mismatch.threshold = mismatchThreshold
 		}
 	}
 	if len(wake) > 0 {
