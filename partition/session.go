@@ -637,7 +637,8 @@ func (c *Core) reconcileLeaders(s *session, led map[record.GroupID]uint64) {
 		if listed && g.damaged == nil && (!follows || g.raft.term != term) && len(wake) < maxListed {
 			wake = append(wake, g.id)
 		}
-		if !follows || (listed && term >= g.raft.term) {
+		peerStillLeads := listed && term >= g.raft.term
+		if !follows || peerStillLeads {
 			continue
 		}
 		// The list may predate the last election, so drop a leader only if it has been known for some time. Otherwise
