@@ -82,8 +82,11 @@ clock_is_set() {
 	stamp=$(ctl consume early/temperature --csv | tail -n 1)
 	expect "exported with its true date" "$stamp" "$(date +%Y-%m)*"
 	expect "and charted" "$(curl -sS 'localhost:7480/topics/mqtt/series?key=early/temperature&from=-1h')" "*19.5*"
-	expect "its device was seen just now" "$(ctl devices | grep early)" "*[ 0-9][sm] *"
+	# The list of devices takes a correction 2 s after the readers do, because the other nodes must read it first.
+	seconds=10 eventually "its device was seen just now" "*[ 0-9][sm] *" early_device
 }
+
+early_device() { ctl devices | grep early; }
 
 address_appears() {
 	connect_lan
