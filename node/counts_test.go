@@ -56,6 +56,8 @@ func TestMetadata_countsThePartitionsOnlyAfterAChange(t *testing.T) {
 				}
 			}
 		}
+		const gossipSettles = time.Second // A late announcement of the first leaders is a change too.
+		time.Sleep(gossipSettles)
 		view := nodes[0].view
 		before := view.NodeCounts(view.Picture())
 		watch("at rest", 100*time.Millisecond, nodes)
