@@ -169,6 +169,8 @@ var (
 	eighth = numbered("0.8")
 	// ninth is release 0.9, and the first with the marks of wills and the notes of finished put-backs.
 	ninth = numbered("0.9")
+	// eleventh is release 0.11, and the first with the count of crashes.
+	eleventh = numbered("0.11")
 	// guarded is the first commit with users, rights and quotas.
 	guarded = &past{commit: "4a8e001"}
 )
