@@ -94,7 +94,10 @@ rig_bench_card() {
 	make bench-card
 }
 
-rig_upgrades() { make test-upgrades; }
+rig_upgrades() {
+	need strace
+	make test-upgrades
+}
 
 rig_full_tests() { make test-full; }
 

@@ -35,6 +35,9 @@ type sim struct {
 	machine func(node int, g record.GroupID) StateMachine
 	key     []byte // of every record: makes batches large
 
+	// witness is the node that runs as a witness. No node has the id 0.
+	witness record.NodeID
+
 	// onMessage, if it is set, sees each Raft message that a node sends.
 	onMessage func(record.GroupID, *pb.Message)
 
@@ -74,6 +77,7 @@ type simNode struct {
 	sim     *sim
 	disk    []simSave
 	slow    Time // what a commit takes; 0 for anything up to sim.maxDisk
+	card    Time // It replaces slow: a commit with a sync takes this long, give or take 5 %, and any other commit 0.1 ms.
 	up      bool
 	paused  bool
 	stepped bool    // and not flushed
@@ -233,6 +237,7 @@ func (s *sim) boot(i int) {
 	n.core = NewCore(Config{
 		Node: n.id, Boot: n.boot, Rand: rand.New(rand.NewPCG(s.rng.Uint64(), 2)), Timing: s.timing, Limits: s.limits,
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Store: n.store, Outbox: n, Unclean: true,
+		Witness:     n.id == s.witness,
 		Undelivered: func(record.NodeID) bool { return s.faults.undelivered != nil && s.faults.undelivered(i) },
 		Publish: func(g record.GroupID) *Partition {
 			p := NewPartition(g)
@@ -376,6 +381,9 @@ func (s *sim) flush(i int) {
 		if takes == 0 {
 			takes = 1 + Time(s.rng.Int64N(int64(s.faults.maxDisk)))
 		}
+		if n.card > 0 {
+			takes = n.commitTime(saves)
+		}
 		if len(n.disk) < 2 { // one commit runs, the next one gathers
 			n.disk = append(n.disk, simSave{at: s.now + takes, took: takes})
 		}
@@ -385,6 +393,16 @@ func (s *sim) flush(i int) {
 		}
 	}
 	s.laws.afterIteration(i)
+}
+
+// commitTime returns how long the card needs for the commit that these saves join.
+func (n *simNode) commitTime(saves []Save) Time {
+	needsSync := func(s Save) bool { return s.Sync }
+	joinsSync := len(n.disk) == 2 && slices.ContainsFunc(n.disk[1].saves, needsSync)
+	if !joinsSync && !slices.ContainsFunc(saves, needsSync) {
+		return 100 * time.Microsecond
+	}
+	return n.card - n.card/20 + Time(n.sim.rng.Int64N(int64(n.card/10)))
 }
 
 // run lets virtual time pass.
