@@ -119,7 +119,7 @@ func (n *Node) describeReplicas(d *wire.NodeDescription, h *partition.Host) {
 		if v.Role == partition.RoleDamaged {
 			d.OutOfService++
 		}
-		np.Bytes, np.BytesPerDay = n.retention.Size(part.Group)
+		np.Bytes, np.BytesPerDay = n.retention.Size(part)
 		switch {
 		case v.Role == partition.RoleLeader:
 			if !held.Topic.Internal() {

@@ -14,9 +14,8 @@ func TestCache_forgetsRemovedGroups(t *testing.T) {
 	}
 	s.await("leaders", 5*time.Second, s.led(ids...))
 	stays := ids[20]          // its entries are the newest
-	leader := s.leader(stays) // keeps its entries for the one that is away
-	s.crash((leader+1)%3, true)
-	s.await("leaders", 5*time.Second, s.led(ids...))
+	leader := s.leader(stays) // keeps its entries for the one whose disk hangs
+	s.nodes[(leader+1)%3].slow = time.Hour
 	for _, id := range ids {
 		s.put(id, 5)
 	}
@@ -36,7 +35,7 @@ func TestCache_forgetsRemovedGroups(t *testing.T) {
 }
 
 // The cache is for entries that a follower still has to be sent: once all replicas have them they are gone from it,
-// and while one is away its leader keeps them.
+// and while one is slow its leader keeps them. A follower that is away gets them from the store later.
 func TestCache_holdsWhatFollowersLack(t *testing.T) {
 	s := newSim(t, 3, 3)
 	s.create(1, 3)
@@ -50,11 +49,17 @@ func TestCache_holdsWhatFollowersLack(t *testing.T) {
 		}
 	}
 	leader := s.leader(1)
-	away := (leader + 1) % 3
-	s.crash(away, true)
+	slow := (leader + 1) % 3
+	s.nodes[slow].slow = time.Hour
 	s.put(1, 20)
 	s.run(100 * time.Millisecond)
 	if held := len(s.group(leader, 1).log.cache); held < 20 {
 		t.Errorf("the leader keeps %d entries for a follower that lacks 20", held)
+	}
+	s.crash(slow, true)
+	s.put(1, 20)
+	s.run(100 * time.Millisecond)
+	if held := len(s.group(leader, 1).log.cache); held > 0 {
+		t.Errorf("the leader keeps %d entries for a follower that is away", held)
 	}
 }

@@ -98,6 +98,7 @@ type Core struct {
 	evictions         uint64 // counts the producers that have left their tables
 	loadingEvicted    bool   // see awaitEvicted
 	catchUp           catchUp
+	copiedAt          Time // when a local replica has last copied; see copying.go
 	resumedAt         Time // when this process last resumed from a stall; see advance
 	pause             Time // the longest session.pause
 	ticks             int
@@ -173,6 +174,8 @@ func NewCore(cfg Config, now Time, states []storage.GroupState) *Core {
 		groups: map[record.GroupID]*group{}, sessions: map[record.NodeID]*session{},
 	}
 	c.next.tick, c.next.returnLeader, c.next.campaign = now+cfg.Timing.Tick, never, never
+	c.catchUp.waiting = map[followerKey]bool{}
+	c.catchUp.due = never
 	for _, s := range states {
 		c.open(s, cfg.Unclean)
 	}
@@ -243,7 +246,7 @@ func (c *Core) Flush(now Time) {
 	c.timers()
 	c.processDirty()
 	c.campaignsDue()
-	c.stepPostponed()
+	c.giveTurns()
 	c.processDirty()
 	c.evictCache()
 	c.limitReplay()

@@ -18,6 +18,9 @@ import (
 // An item is a kind u8 and its body. Every frame has the header, so that a frame from or for an earlier process of
 // either node can be dropped. Otherwise a vote could reach a restarted candidate that has lost the log it campaigned
 // with.
+//
+// An itemWake without groups says that its sender copies a backlog (copying.go). Releases up to 0.11 ignore that item,
+// whereas an unknown kind would make them drop the rest of the frame.
 const (
 	frameVersion  = 1
 	frameHeadSize = 1 + 16 + 4 + 8 + 4 + 8

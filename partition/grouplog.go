@@ -42,8 +42,10 @@ type groupLog struct {
 	reads   *int64 // bytes read from the store for Raft in this iteration
 	// unreadable is the damage that Raft's last read has met; see stored.
 	unreadable error
-	whole      int64 // Limits.Whole
-	applying   bool  // Raft reads entries to apply them, and not to send them
+	whole      int64  // Limits.Whole
+	applying   bool   // Raft reads entries to apply them, and not to send them
+	message    uint64 // Limits.Message, which is the size that Raft names when it reads entries to send them
+	hasTurn    bool   // Raft may read stored entries for a follower; see catchup.go
 }
 
 var _ raft.Storage = (*groupLog)(nil)
@@ -106,6 +108,9 @@ func (l *groupLog) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 		return nil, raft.ErrUnavailable
 	}
 	if first := l.cacheFirst(); lo < first {
+		if l.waitsForTurn(maxSize) {
+			return nil, nil
+		}
 		return l.stored(lo, min(hi, first), maxSize)
 	}
 	ents := l.cache[lo-l.cacheFirst() : hi-l.cacheFirst()]
@@ -118,6 +123,13 @@ func (l *groupLog) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 		}
 	}
 	return slices.Clone(ents), nil
+}
+
+// waitsForTurn reports whether a read of stored entries is for a follower whose turn has not come. Raft takes an empty
+// result of such a read for a follower that needs nothing. Its other reads name another size, and must get an entry.
+func (l *groupLog) waitsForTurn(maxSize uint64) bool {
+	isForFollower := maxSize == l.message && !l.applying
+	return isForFollower && !l.machine && !l.hasTurn
 }
 
 // stored reads entries that have left the cache. Raft panics on an unexpected error, and the Core then takes this

@@ -37,8 +37,8 @@ type Timing struct {
 	SnapshotTimeout time.Duration
 	// Transfer is the longest a leadership transfer may hold up a group.
 	Transfer time.Duration
-	// CalmBeforeReturn is how long a preferred leader must be up before leadership returns to it. ReturnEvery is the
-	// interval between two such transfers.
+	// CalmBeforeReturn is how long a preferred leader must be up, and copy no backlog, before leadership returns to
+	// it. ReturnEvery is the interval between two such transfers.
 	CalmBeforeReturn, ReturnEvery time.Duration
 	// DiskSlow and DiskStalled are thresholds for one commit. Past the first the node avoids new leadership, past the
 	// second it transfers leadership away.
@@ -79,6 +79,9 @@ type Limits struct {
 	EntryCache int64
 	// Message bounds the entries of one append message, Inflight those on the way to one follower of one group.
 	Message, Inflight int64
+	// Copy bounds the entries from the store that are on their way to one peer, over all groups. One message always
+	// fits, and large messages do not count. 0 means twice Inflight.
+	Copy int64
 	// Frame is the size at which a pending frame is sent.
 	Frame int64
 	// Whole is the largest entry or snapshot that is sent in one frame. Anything larger is called large, and is sent
@@ -108,6 +111,7 @@ const defaultWhole = 1<<20 + 4<<10
 
 func (l Limits) withDefaults() Limits {
 	l.Whole = max(cmp.Or(l.Whole, defaultWhole), l.Message)
+	l.Copy = cmp.Or(l.Copy, 2*l.Inflight)
 	return l
 }
 

@@ -194,8 +194,8 @@ const returnRetry = 5 * time.Second
 // assignment that makes the new leader the preferred one arrives within that time.
 const leadBeforeReturn = 5 * time.Second
 
-// returnLeadership transfers one group back to its preferred leader, once that node has been up for
-// Timing.CalmBeforeReturn, and has reached as many nodes as this one.
+// returnLeadership transfers one group back to its preferred leader. For Timing.CalmBeforeReturn, that node must have
+// been up, have reached as many nodes as this one, and have copied no backlog.
 func (c *Core) returnLeadership() {
 	c.next.returnLeader = never
 	if c.resigning {
@@ -210,7 +210,7 @@ func (c *Core) returnLeadership() {
 			continue // markAlive schedules another attempt
 		}
 		s := c.sessions[to.Node()]
-		calm := max(s.liveSince, s.reach.lowerAt) + c.cfg.Timing.CalmBeforeReturn
+		calm := max(s.liveSince, s.reach.lowerAt, s.copiedAt) + c.cfg.Timing.CalmBeforeReturn
 		calm = max(calm, g.raft.leadSince+min(leadBeforeReturn, c.cfg.Timing.CalmBeforeReturn))
 		if calm > c.now {
 			c.next.returnLeader = min(c.next.returnLeader, calm)

@@ -56,6 +56,7 @@ type Partition struct {
 	stable   atomic.Int64
 	applied  atomic.Uint64
 
+	copiesUpTo      atomic.Uint64
 	largeMovesUntil atomic.Int64 // a Time; see Host.ReplicatesLarge
 
 	// revision is shared by the partitions of a Host; see Host.ViewsRevision. It is nil without a Host.
@@ -103,6 +104,10 @@ func (p *Partition) StableOffset() record.Offset { return record.Offset(p.stable
 
 // Applied returns the index of the last applied entry. A later read of the group's state machine includes that entry.
 func (p *Partition) Applied() uint64 { return p.applied.Load() }
+
+// CopiesUpTo returns the index at which this replica's latest backlog ends, or 0 if the replica has had none. The entries
+// up to that index are old when they arrive, so they say nothing about how fast the partition grows.
+func (p *Partition) CopiesUpTo() uint64 { return p.copiesUpTo.Load() }
 
 // maxNewest bounds in bytes the batch that each partition keeps for its waiting readers.
 const maxNewest = 1 << 10
@@ -199,6 +204,7 @@ func (p *Partition) resetOffsets() {
 	for _, a := range [...]*atomic.Int64{&p.logStart, &p.stable, &p.readable, &p.high} {
 		a.Store(0)
 	}
+	p.copiesUpTo.Store(0)
 	p.notify()
 }
 

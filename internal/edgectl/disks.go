@@ -10,6 +10,7 @@ import (
 
 	"edged/client"
 	"edged/internal/base/fanout"
+	"edged/internal/cluster/judge"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -60,7 +61,7 @@ func describeAll(ctx context.Context, cl client.Admin, nodes []wire.Node) []wire
 func diskProblems(nodes []wire.NodeDescription) []diskProblem {
 	disks := []diskProblem{}
 	for _, d := range nodes {
-		if d.Device.DiskLow || d.Device.DiskStalledMs > 0 {
+		if d.Device.DiskLow || judge.DiskIsStalled(d.Device) {
 			disks = append(disks, diskProblem{d.ID, d.Name, d.Device.DiskLow, d.Device.DiskStalledMs, d.DiskFree})
 		}
 	}

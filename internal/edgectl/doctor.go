@@ -472,7 +472,7 @@ func (v *nodeView) checkDevice(f *findings, where string) {
 	f.add("memory", where, verdict, used,
 		"raise memory-limit in the settings and restart edged, or keep fewer partitions on the node")
 	switch low := d.DiskTotal > 0 && v.desc.DiskFree < d.DiskTotal/10; {
-	case d.DiskLow, d.DiskStalledMs > 0: // The judge has a finding about the disk.
+	case d.DiskLow, judge.DiskIsStalled(d): // The judge has a finding about the disk.
 	case low:
 		f.add("disk", where, verdictWarning, bytesText(v.desc.DiskFree)+" of "+bytesText(d.DiskTotal)+" free", freeSpace)
 	default:

@@ -271,7 +271,7 @@ func deviceRows(t *table, n wire.NodeDescription) {
 	switch {
 	case d.DiskLow:
 		disk += "; FULL: no records are accepted"
-	case d.DiskStalledMs > 0:
+	case judge.DiskIsStalled(d):
 		disk += fmt.Sprintf("; STUCK: no answer for %v", time.Duration(d.DiskStalledMs)*time.Millisecond)
 	}
 	t.row("disk", disk)

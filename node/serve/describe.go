@@ -99,7 +99,9 @@ func (b Native) Status(context.Context) (wire.Status, error) {
 		Pair: srv.Pair(),
 	}
 	s.MetadataElecting = s.MetadataLeader == record.NoNode && srv.metadataHasMajority(up)
+	members := map[record.NodeID]bool{}
 	for _, node := range p.NodesSorted() {
+		members[node.ID] = true
 		if up[node.ID] {
 			s.NodesAlive++
 		}
@@ -112,15 +114,18 @@ func (b Native) Status(context.Context) (wire.Status, error) {
 			d := srv.View.Describe(part, up)
 			// Gossip still names a leader that has stepped down for lack of a majority.
 			leaderless := d.Leader == record.NoNode || !quorum.Among(d.Voters, up)
+			needsRecovery := leaderless && !srv.getsLeader(p, part, members)
 			under := d.UnderReplicated(t, p)
 			switch {
 			case t.Internal():
 				s.Internal++
 				s.InternalUnwell += max(boolToInt(leaderless), boolToInt(under))
+				s.InternalNeedRecovery += boolToInt(needsRecovery)
 			default:
 				s.Partitions++
 				s.Leaderless += boolToInt(leaderless)
 				s.Electing += boolToInt(leaderless && srv.getsLeader(p, part, up))
+				s.NeedRecovery += boolToInt(needsRecovery)
 				s.UnderReplicated += boolToInt(under)
 			}
 		}

@@ -236,6 +236,8 @@ func (m *Status) walk(w *walker) {
 	num(w, &m.Electing)
 	w.boolean(&m.MetadataElecting)
 	w.nested(&m.Outlasts)
+	num(w, &m.NeedRecovery)
+	num(w, &m.InternalNeedRecovery)
 }
 
 func (m *RemoveNodeRequest) walk(w *walker) {

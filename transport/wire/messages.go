@@ -389,6 +389,11 @@ type Status struct {
 	MetadataElecting bool  `json:"metadata_electing,omitempty"`
 	// Outlasts says which failures the site outlasts. An older node does not send it.
 	Outlasts Outlasts `json:"outlasts,omitzero"`
+	// NeedRecovery counts those of the Leaderless partitions whose majority was on nodes that have been removed, so that
+	// no node's return gives them a leader. InternalNeedRecovery is the same for the cluster's own topics. An older node
+	// sends neither.
+	NeedRecovery         int32 `json:"need_recovery,omitempty"`
+	InternalNeedRecovery int32 `json:"internal_need_recovery,omitempty"`
 }
 
 // RemoveNodeRequest removes a node from the cluster permanently. A repeated request continues the removal.

@@ -67,3 +67,34 @@ func TestCluster_advisesARecoveryOnlyWhereNoElectionHelps(t *testing.T) {
 		}
 	}
 }
+
+func TestCluster_advisesARecoveryAfterAForcedRemoval(t *testing.T) {
+	const advice = "Too many replicas were on removed nodes, so no election can help. " +
+		"To go on without the records that only those nodes had, type on a node: sudo edgectl node recover"
+	const leaderless = "1 of 3 partitions has no leader and cannot be read or written. "
+	var well wire.NodeDescription
+	st := wire.Status{Partitions: 3, Leaderless: 1, NeedRecovery: 1, MetadataLeader: 1}
+	wantSentences(t, threeNodes(st, well, well, well), leaderless+advice)
+
+	// A recovery would remove the node that is away too.
+	wantSentences(t, threeNodes(st, well, well),
+		"pi3 has been away for less than a minute. Check that pi3 is running and reachable.",
+		leaderless+"After a permanent loss, see: edgectl node recover --dry-run")
+
+	st = wire.Status{Internal: 2, InternalUnwell: 1, InternalNeedRecovery: 1, MetadataLeader: 1}
+	wantSentences(t, threeNodes(st, well, well, well),
+		"1 internal partition has no leader or too few replicas in sync. "+advice)
+}
+
+// A card with syncs of 1.5 s shows up to 500 ms here, in a third of all statuses.
+func TestCluster_callsNoSlowCardStalled(t *testing.T) {
+	var well wire.NodeDescription
+	st := wire.Status{MetadataLeader: 1}
+	withSync := func(ms int64) Facts {
+		return threeNodes(st, well, wire.NodeDescription{Device: wire.DeviceStatus{DiskStalledMs: ms}}, well)
+	}
+	wantSentences(t, withSync(500))
+	wantSentences(t, withSync(3000))
+	wantSentences(t, withSync(4200),
+		"pi2: its disk has not answered for 4 seconds; if this happens again, replace the card")
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/base/finding"
+	"edged/internal/cluster/verdict"
 	"edged/record"
 	"edged/transport/wire"
 	"edged/units"
@@ -209,10 +210,16 @@ func unreportedDiskTrouble(d wire.DeviceStatus, own []finding.Finding) (all []fi
 	if d.DiskLow {
 		add(finding.DiskFull, "its disk is full, and it accepts no records")
 	}
-	if d.DiskStalledMs > 0 {
+	if DiskIsStalled(d) {
 		add(finding.DiskStalled, "its disk has not answered for "+shortDuration(d.DiskStalledMs))
 	}
 	return all
+}
+
+// DiskIsStalled reports whether a sync hangs, by the node's own limit. The figure also shows each sync of a card that
+// is merely slow.
+func DiskIsStalled(d wire.DeviceStatus) bool {
+	return d.DiskStalledMs > verdict.StalledAfter.Milliseconds()
 }
 
 // sinceText formats the time for which a node has been away, if it is known. It omits seconds, because screen readers

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 
@@ -22,7 +23,19 @@ func (c *cluster) leaderless() []finding.Finding {
 	if len(c.nodesThatAre(away)) == 0 && len(c.nodesThatAre(cutOff)) > 0 {
 		what = c.ofPartitions(n, "has", "have") + " no leader that the answering node reaches."
 	}
-	return one(finding.Leaderless, record.NoNode, finding.Failure, what, c.leaderAdvice(c.partitionsOnlyWait()))
+	do := cmp.Or(c.recoveryAdvice(c.Status.NeedRecovery), c.leaderAdvice(c.partitionsOnlyWait()))
+	return one(finding.Leaderless, record.NoNode, finding.Failure, what, do)
+}
+
+// recoveryAdvice returns the next step if so many partitions have lost their majority with removed nodes, or else "".
+// A recovery removes each node that it cannot reach, so the other nodes must be back first.
+func (c *cluster) recoveryAdvice(partitions int32) string {
+	isAnyNodeMissing := len(c.nodesThatAre(away)) > 0 || c.causeIsKnown()
+	if partitions == 0 || isAnyNodeMissing {
+		return ""
+	}
+	return "Too many replicas were on removed nodes, so no election can help. " +
+		"To go on without the records that only those nodes had, type on a node: sudo edgectl node recover"
 }
 
 func (c *cluster) metadataLeader() []finding.Finding {
@@ -87,7 +100,8 @@ func (c *cluster) replication(nodesAreWell bool) (all []finding.Finding) {
 	if n := int(st.InternalUnwell); n > 0 && !causeIsKnown {
 		what := units.Count(n, "internal partition") + " " + verb(n, "has", "have") +
 			" no leader or too few replicas in sync."
-		all = append(all, one(finding.InternalUnwell, record.NoNode, finding.Warning, what, c.waitAdvice())...)
+		do := cmp.Or(c.recoveryAdvice(st.InternalNeedRecovery), c.waitAdvice())
+		all = append(all, one(finding.InternalUnwell, record.NoNode, finding.Warning, what, do)...)
 	}
 	return all
 }

@@ -18,6 +18,10 @@ import (
 // followers at a time.
 const maxQueueWait = 10 * time.Minute
 
+// idleAfter is how long a replica must confirm nothing before its node counts as one that takes no records. A new
+// replica lags from its first check on, and a card that is busy with a copy may need seconds for a commit.
+const idleAfter = 2 * checkEvery
+
 // catchUp tracks whether the lagging replicas of the partitions led here catch up.
 type catchUp struct {
 	mu      sync.Mutex
@@ -79,6 +83,13 @@ func (c *catchUp) idle(behind []partition.Behind, now time.Time) []partition.Beh
 	return idle
 }
 
+// hasRested reports whether a replica that the last call of idle has returned has confirmed nothing for idleAfter.
+func (c *catchUp) hasRested(b partition.Behind, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return now.Sub(c.matches[replicaKey{b.Group, b.Replica}].since) >= idleAfter
+}
+
 const checkFollower = "check its disk, and that the network between the two passes large packets"
 
 var (
@@ -86,10 +97,11 @@ var (
 	errItsDiskFull = errors.New("the disk of that node is full")
 )
 
-// checkReplication reports the lagging replicas that do not catch up, and returns their nodes.
+// checkReplication reports the lagging replicas that do not catch up. It returns the nodes that take no records.
 func (c *Controller) checkReplication(behind []partition.Behind) (idle []record.NodeID) {
 	var blocked []progress.Blocked
-	for _, b := range c.catchUp.idle(behind, time.Now()) {
+	now := time.Now()
+	for _, b := range c.catchUp.idle(behind, now) {
 		node := b.Replica.Node()
 		task := progress.Blocked{Task: "the replication of " + c.View.GroupText(b.Group) + " to " + c.View.NodeText(node), Err: errNoProgress, Advice: checkFollower}
 		task.About = c.View.GroupSubjects(b.Group)
@@ -97,7 +109,8 @@ func (c *Controller) checkReplication(behind []partition.Behind) (idle []record.
 			task.Err, task.Advice = errItsDiskFull, "free space there, or lower retention.bytes"
 		}
 		blocked = append(blocked, task)
-		if !slices.Contains(idle, node) {
+		takesNothing := b.FullDisk || c.catchUp.hasRested(b, now)
+		if takesNothing && !slices.Contains(idle, node) {
 			idle = append(idle, node)
 		}
 	}

@@ -42,3 +42,19 @@ func TestCopies_findTheReplicasThatDoNotCatchUp(t *testing.T) {
 		}
 	}
 }
+
+func TestCopies_aNewOrBusyReplicaHasNotRested(t *testing.T) {
+	var c catchUp
+	now := time.Now()
+	for i, step := range []struct {
+		match uint64
+		want  bool
+	}{{0, false}, {0, false}, {5, false}, {5, false}, {5, true}, {5, true}, {6, false}} {
+		now = now.Add(checkEvery)
+		b := partition.Behind{Group: 1, Replica: record.MakeReplicaID(7, 2), Match: step.match}
+		c.idle([]partition.Behind{b}, now)
+		if got := c.hasRested(b, now); got != step.want {
+			t.Errorf("step %d: the replica has rested: %t, want %t", i, got, step.want)
+		}
+	}
+}

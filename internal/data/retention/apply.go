@@ -69,7 +69,7 @@ func (m *Manager) forgetDeletedGroups(picture *metadata.Picture) {
 // new leader knows the age of its records.
 func (m *Manager) sampleReplica(part *partition.Partition, policy keep.Policy) {
 	g := part.Group
-	m.sizeGrowth.note(g, m.sampleSize(g))
+	m.sizeGrowth.note(g, m.sampleSize(part))
 	m.offsetGrowth.note(g, m.sampleEnd(part))
 	if policy.Ms != keep.Unlimited {
 		m.ages.Note(g, m.uptime(), part.HighWatermark(), policy.Ms)

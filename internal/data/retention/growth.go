@@ -22,10 +22,17 @@ const (
 type sample struct {
 	at    time.Duration
 	value int64
+	// applied is the replica's last applied entry, and copiesUpTo is the end of its latest backlog.
+	applied, copiesUpTo uint64
 }
 
+// hasCopiedSince reports whether a part of a backlog has arrived after an earlier sample, or is still to come. Those
+// records are old, so they are no growth.
+func (s sample) hasCopiedSince(earlier sample) bool { return s.copiesUpTo > earlier.applied }
+
 // samplePair holds two past samples of a replica. A rate is measured from older to now. When newer is growthWindow old,
-// it replaces older, so the measured time never starts again from zero. At first both are the same sample.
+// it replaces older, so the measured time never starts again from zero. At first both are the same sample, and
+// also while the replica copies a backlog.
 type samplePair struct {
 	older, newer sample
 }
@@ -42,7 +49,7 @@ func (g *growth) note(id record.GroupID, now sample) {
 	defer g.mu.Unlock()
 	past, known := g.of[id]
 	switch {
-	case !known:
+	case !known, now.hasCopiedSince(past.older):
 		g.of[id] = samplePair{older: now, newer: now}
 	case now.at-past.newer.at >= growthWindow:
 		g.of[id] = samplePair{older: past.newer, newer: now}
@@ -63,7 +70,7 @@ func (g *growth) perDay(id record.GroupID, now sample) int64 {
 	defer g.mu.Unlock()
 	past, known := g.of[id]
 	window := now.at - past.older.at
-	if !known || window < minGrowthWindow {
+	if !known || window < minGrowthWindow || now.hasCopiedSince(past.older) {
 		return 0
 	}
 	rise := max(now.value-past.older.value, 0)
@@ -71,10 +78,10 @@ func (g *growth) perDay(id record.GroupID, now sample) int64 {
 }
 
 // Size returns the bytes of a replica, and by how many bytes it has lately grown in a day. Topics that only compaction
-// deletes from report no growth.
-func (m *Manager) Size(id record.GroupID) (bytes, perDay int64) {
-	now := m.sampleSize(id)
-	return now.value, m.sizeGrowth.perDay(id, now)
+// deletes from report no growth, and neither does a replica that copies a backlog.
+func (m *Manager) Size(part *partition.Partition) (bytes, perDay int64) {
+	now := m.sampleSize(part)
+	return now.value, m.sizeGrowth.perDay(part.Group, now)
 }
 
 // arrivingPerDay returns how many bytes arrive in a day at a replica that stores so many bytes and records.
@@ -82,18 +89,22 @@ func (m *Manager) Size(id record.GroupID) (bytes, perDay int64) {
 // It takes the larger of two estimates, because each can be too low. A replica at its limit does not grow, so only its
 // offsets tell. After a restore the offsets have a gap, which makes records look small, so only the size tells.
 func (m *Manager) arrivingPerDay(part *partition.Partition, bytes, records int64) int64 {
-	_, bySize := m.Size(part.Group)
+	_, bySize := m.Size(part)
 	recordsPerDay := m.offsetGrowth.perDay(part.Group, m.sampleEnd(part))
 	byOffsets := float64(recordsPerDay) * float64(bytes) / float64(records)
 	return max(bySize, int64(byOffsets))
 }
 
 // sampleSize returns the present sample for sizeGrowth.
-func (m *Manager) sampleSize(id record.GroupID) sample {
-	return sample{at: m.uptime(), value: m.store.Size(id)}
+func (m *Manager) sampleSize(part *partition.Partition) sample {
+	return sample{
+		at: m.uptime(), applied: part.Applied(), value: m.store.Size(part.Group), copiesUpTo: part.CopiesUpTo(),
+	}
 }
 
 // sampleEnd returns the present sample for offsetGrowth.
 func (m *Manager) sampleEnd(part *partition.Partition) sample {
-	return sample{at: m.uptime(), value: int64(part.HighWatermark())}
+	return sample{
+		at: m.uptime(), applied: part.Applied(), value: int64(part.HighWatermark()), copiesUpTo: part.CopiesUpTo(),
+	}
 }
