@@ -49,6 +49,33 @@ func TestStatus_advisesARecoveryOnlyWithoutAMajority(t *testing.T) {
 	})
 }
 
+func TestStatus_advisesARecoveryAfterAForcedRemoval(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		nodes, _ := startOnCards(t, 3, nil)
+		createIn(t, nodes[0], wire.CreateTopicRequest{Name: "single", Partitions: 3, Replication: 1})
+		awaitSettled(t, nodes)
+		admin := native(t, client.Config{Nodes: []string{nodes[0].Addrs().Native}}).Admin()
+		status := func() wire.Status {
+			st, err := admin.Status(t.Context())
+			noErrors(t, err)
+			return st
+		}
+
+		lost := nodes[2].view.Self()
+		nodes[2].die()
+		await(t, "a missing leader", func() bool { return status().Leaderless == 1 })
+		if st := status(); st.NeedRecovery > 0 {
+			t.Errorf("while the node may return, the status is %+v", st)
+		}
+		await(t, "the removal", func() bool {
+			res, err := admin.RemoveNode(t.Context(), wire.RemoveNodeRequest{Node: lost, Force: true})
+			return err == nil && res.Removed
+		})
+		awaitBody(t, nodes[0], "/api/cluster", "type on a node: sudo edgectl node recover")
+	})
+}
+
 func TestDescribe_hasTheSyncTimeOfAnotherNode(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"edged/record"
 
+	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 )
 
@@ -147,6 +148,26 @@ func (c *Core) expireTransfer(g *group) {
 	g.election.leavesAfter = c.now + c.cfg.Timing.Transfer
 	c.guard(g, func() { g.raft.node.TransferLeader(uint64(g.replica)) }) // a transfer to itself aborts the transfer
 	c.markDirty(g, true)
+}
+
+// repeatTransfer asks the target of a transfer to campaign again. Raft asks only once, and the target ignores that
+// until it has applied each change of the voters. A leader that leaves hands over right after such a change, so without
+// a repetition its partition would take no records until the transfer times out.
+func (c *Core) repeatTransfer(g *group) {
+	to := g.election.transferTo
+	if to == 0 || g.raft.node.BasicStatus().LeadTransferee != uint64(to) {
+		return
+	}
+	if pr, _ := g.progress(to); pr.Match == g.log.last {
+		c.askToCampaign(g, to)
+	}
+}
+
+// askToCampaign sends the message with which Raft hands a group over.
+func (c *Core) askToCampaign(g *group, to record.ReplicaID) {
+	c.send(g, &pb.Message{
+		Type: pb.MsgTimeoutNow.Enum(), From: new(uint64(g.replica)), To: new(uint64(to)), Term: new(g.raft.term),
+	})
 }
 
 // handOver starts a transfer to the first of the voters that can take it.

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"edged/record"
-
-	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // A network may pass heartbeats and drop records, as with a wrong MTU. The followers then hear their leader, so Raft
@@ -102,7 +100,5 @@ func (c *Core) abdicate(g *group) {
 	}
 	c.undeliveredUntil = c.now + undeliveredHoldOff
 	g.election.reason = fmt.Sprintf("the records of node %d do not reach the others", c.cfg.Node)
-	c.send(g, &pb.Message{
-		Type: pb.MsgTimeoutNow.Enum(), From: new(uint64(g.replica)), To: new(uint64(successor)), Term: new(g.raft.term),
-	})
+	c.askToCampaign(g, successor)
 }

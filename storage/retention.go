@@ -87,7 +87,13 @@ func (r *reader) retentionPoint(beforeMs, keepBytes int64) (record.Offset, error
 // Reclaim frees the closed buckets whose entries are all durably deleted, and the unused compacted segments. It also
 // rewrites a few buckets of which less than half is live. It returns about how many bytes it freed. Call it after bases
 // have moved or groups were removed, and every few minutes, but never on the goroutine that calls Commit.
-func (s *Store) Reclaim() (int64, error) {
+func (s *Store) Reclaim() (int64, error) { return s.reclaim(rewritesPerReclaim) }
+
+// ReclaimWithoutRewrites is Reclaim for a store whose live entries will soon be deleted too. It leaves the sparse buckets
+// to a later Reclaim, and so it reads and writes no entries.
+func (s *Store) ReclaimWithoutRewrites() (int64, error) { return s.reclaim(0) }
+
+func (s *Store) reclaim(mostRewrites int) (int64, error) {
 	s.reclaiming.Lock()
 	defer s.reclaiming.Unlock()
 	if err := s.acquire(); err != nil {
@@ -115,7 +121,7 @@ func (s *Store) Reclaim() (int64, error) {
 		}
 	}
 	s.reclaiming.rewritten = 0
-	n, err := s.rewriteSparse()
+	n, err := s.rewriteSparse(mostRewrites)
 	freed += n
 	if err == nil {
 		n, err = s.dropSegments()

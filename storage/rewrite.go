@@ -28,14 +28,14 @@ const (
 	rewriteName        = "rewrite.sst"
 )
 
-// rewriteSparse rewrites some sparse buckets, the oldest first. It checks only those that have lost entries, so it
+// rewriteSparse rewrites at most so many sparse buckets, the oldest first. It checks only those that have lost entries, so it
 // costs nothing in an idle store of any size.
-func (s *Store) rewriteSparse() (freed int64, err error) {
+func (s *Store) rewriteSparse(most int) (freed int64, err error) {
 	live := s.liveBytes()
 	left := maps.Clone(live)
 	defer func() { s.requeueThinned(left) }()
 	for _, sl := range slices.Sorted(maps.Keys(live)) {
-		if s.reclaiming.rewritten >= rewritesPerReclaim {
+		if s.reclaiming.rewritten >= most {
 			break
 		}
 		size, err := s.db.EstimateDiskUsage(slotSpan(sl, sl))

@@ -84,3 +84,27 @@ func TestAnEmptyEntryHoldsNoDeadBucket(t *testing.T) {
 	}
 	mustClose(t, s)
 }
+
+func TestReclaimWithoutRewrites_leavesASparseBucketForLater(t *testing.T) {
+	s := mustOpen(t, vfs.NewMem(), Options{MemTableSize: minMemTableSize})
+	mustCommit(t, s, create(1), create(2))
+	mustCommit(t, s, Update{Group: 1, Entries: batches(1, 1, 0, 1, 100)})
+	data := make([]byte, minMemTableSize/2)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	mustCommit(t, s, Update{Group: 2, Entries: []Entry{{Index: 1, Term: 1, Kind: KindControl, Data: data}}})
+	s.commitMu.Lock()
+	if err := s.w.rotate(); err != nil {
+		t.Fatal(err)
+	}
+	<-s.w.flushed
+	s.commitMu.Unlock()
+	s.background.Wait()
+	mustCommit(t, s, Update{Group: 2, Remove: true})
+	if freed, err := s.ReclaimWithoutRewrites(); err != nil || freed != 0 {
+		t.Errorf("%d bytes were freed without a rewrite: %v", freed, err)
+	}
+	if freed, err := s.Reclaim(); err != nil || freed < int64(len(data))/2 {
+		t.Errorf("%d of %d bytes were freed later: %v", freed, len(data), err)
+	}
+	mustClose(t, s)
+}
