@@ -162,7 +162,12 @@ func TestCompact_aSmallDiskOfThreeStopsOnlyItsOwnReplica(t *testing.T) {
 	makeStates(t, nodes[0], map[string]string{"min.cleanable.dirty.ratio": "0"})
 	g := nodes[0].view.Picture().Topic("states").Partitions[0].Group
 	const keys = 160 // 40 MiB
+	// The small node reports once a second, so the values come no faster than a card takes them.
+	const cardBytesPerSecond = 10_000_000
+	card := time.NewTicker(time.Second * largeValue / cardBytesPerSecond)
+	defer card.Stop()
 	for key := range keys {
+		<-card.C
 		awaitPass(t, "a value is taken", func() bool { return putKeys(t, nodes, "states", key, key+1, largeValue) == nil })
 		awaitPass(t, "the small node stores it, or reports why not", func() bool {
 			return small.store.Size(g) >= int64(key)*largeValue || nodes[0].retention.LacksRoom(small.view.Self(), g)

@@ -152,7 +152,9 @@ func (w *sweep) useMarks() {
 			continue
 		}
 		pair := mark.pair
-		w.step(mark.node, &ContinueAlone{Group: g, Replica: pair.Replica, Stale: pair.Other, Mark: 1, Done: func(error) {}})
+		w.step(mark.node, &ContinueAlone{
+			Group: g, Replica: pair.Replica, Stale: pair.Other, Mark: 1, Done: func(error) {},
+		})
 		w.flush(mark.node)
 	}
 }

@@ -70,14 +70,15 @@ type simFaults struct {
 }
 
 type simNode struct {
-	id      record.NodeID
-	boot    record.BootID
-	store   *memStore
-	core    *Core
-	sim     *sim
-	disk    []simSave
-	slow    Time // what a commit takes; 0 for anything up to sim.maxDisk
-	card    Time // It replaces slow: a commit with a sync takes this long, give or take 5 %, and any other commit 0.1 ms.
+	id    record.NodeID
+	boot  record.BootID
+	store *memStore
+	core  *Core
+	sim   *sim
+	disk  []simSave
+	slow  Time // what a commit takes; 0 for anything up to sim.maxDisk
+	// card replaces slow: a commit with a sync takes this long, give or take 5 %, and any other commit 0.1 ms.
+	card    Time
 	up      bool
 	paused  bool
 	stepped bool    // and not flushed

@@ -28,8 +28,8 @@ const (
 	rewriteName        = "rewrite.sst"
 )
 
-// rewriteSparse rewrites at most so many sparse buckets, the oldest first. It checks only those that have lost entries, so it
-// costs nothing in an idle store of any size.
+// rewriteSparse rewrites at most so many sparse buckets, the oldest first. It checks only those that have lost entries,
+// so it costs nothing in an idle store of any size.
 func (s *Store) rewriteSparse(most int) (freed int64, err error) {
 	live := s.liveBytes()
 	left := maps.Clone(live)
