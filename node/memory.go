@@ -73,7 +73,8 @@ func boundsOf(b board.Budget) memoryBounds {
 	m.core.Uncommitted = part(32, 2*mib, 4*mib)
 	m.core.Inbox = part(32, 2*mib, 8*mib)
 	m.core.Inflight = part(128, 256*kib, 1*mib)
-	m.core.Copy = part(64, 1*mib, 2*mib) // It must fit into DataQueue.
+	m.core.Copy = part(64, 1*mib, 2*mib)
+	m.core.CopyToSlowDisk = part(64, 1*mib, 4*mib) // It must fit into DataQueue.
 	m.core.Frame = part(128, 256*kib, 1*mib)
 	m.core.Large = part(16, 2*mib, 32*mib) // one message always fits
 	m.core.HeldProduces = int(part(32*kib, 1024, 4096))

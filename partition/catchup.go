@@ -39,6 +39,9 @@ const (
 	catchUpInterval = 2 * time.Millisecond
 	// copyTimeout is how long a peer may confirm none of its messages before all of them count as lost.
 	copyTimeout = 10 * time.Second
+	// A peer confirms the bound once in two commits. From slowCommit on, the bound and not the card would set the rate,
+	// so Limits.CopyToSlowDisk applies. On a quicker card a larger bound would only make other writers wait.
+	slowCommit = 500 * time.Millisecond
 	// leastCopyBytes is what the smallest message counts towards Limits.Copy. That bounds the number of messages too.
 	leastCopyBytes = 4 << 10
 )
@@ -109,8 +112,14 @@ func (p *peerCopy) forget(count int) {
 	p.sent = p.sent[count:]
 }
 
-// hasRoom reports whether one more message stays within Limits.Copy. One message always fits.
-func (p *peerCopy) hasRoom(l *Limits) bool { return p.bytes == 0 || p.bytes+l.Message <= l.Copy }
+// hasRoomForCopy reports whether one more message to a peer stays within the bound. One message always fits.
+func (s *session) hasRoomForCopy(l *Limits) bool {
+	bound := l.Copy
+	if s.syncTime >= slowCommit {
+		bound = l.CopyToSlowDisk
+	}
+	return s.copy.bytes == 0 || s.copy.bytes+l.Message <= bound
+}
 
 // needsStore returns the progress of a follower, and whether the follower's next entries lie only in the store. That
 // is false until Raft has found where the two logs part.
@@ -168,7 +177,7 @@ func (c *Core) servePeer(s *session) (due Time) {
 		p.forget(len(p.sent))
 	}
 	for len(p.queue) > 0 {
-		if !p.hasRoom(&c.cfg.Limits) {
+		if !s.hasRoomForCopy(&c.cfg.Limits) {
 			return p.movedAt + copyTimeout
 		}
 		if c.catchUp.read >= readBudget || c.now < s.congestedUntil {

@@ -32,6 +32,7 @@ func newCopySite(t *testing.T, groups int) *copySite {
 	c := &copySite{sim: newSim(t, 1, 3, func(s *sim) {
 		s.faults.fifo = true
 		s.limits.Message, s.limits.Inflight, s.limits.Frame = 16<<10, 64<<10, 64<<10
+		s.limits.CopyToSlowDisk = 4 * s.limits.Inflight
 		s.limits.EntryCache, s.limits.SaveQueue, s.limits.CheckpointTotal = 1<<20, 256<<10, 1<<20
 	})}
 	c.groups = c.ready(groups)
@@ -122,6 +123,11 @@ func TestCopy_sendsEachByteAboutOnce(t *testing.T) {
 			ideal := Time(c.backlog) * time.Second / rate
 			if took := c.now - began; tc.card == 0 && took > ideal+ideal/5 {
 				t.Errorf("the copy has taken %v, and the link needs %v", took, ideal)
+			}
+			// With Limits.Copy, the card would get at most one Limits.Inflight for each commit.
+			withUsualBound := Time(c.backlog/c.limits.Inflight) * tc.card
+			if took := c.now - began; tc.card > 0 && took > withUsualBound {
+				t.Errorf("the copy to a slow card has taken %v, and the usual bound allows %v", took, withUsualBound)
 			}
 			c.finish(c.groups)
 		})

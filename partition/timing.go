@@ -82,6 +82,8 @@ type Limits struct {
 	// Copy bounds the entries from the store that are on their way to one peer, over all groups. One message always
 	// fits, and large messages do not count. 0 means twice Inflight.
 	Copy int64
+	// CopyToSlowDisk replaces Copy for a peer whose commits take half a second or more. It is at least Copy.
+	CopyToSlowDisk int64
 	// Frame is the size at which a pending frame is sent.
 	Frame int64
 	// Whole is the largest entry or snapshot that is sent in one frame. Anything larger is called large, and is sent
@@ -112,6 +114,7 @@ const defaultWhole = 1<<20 + 4<<10
 func (l Limits) withDefaults() Limits {
 	l.Whole = max(cmp.Or(l.Whole, defaultWhole), l.Message)
 	l.Copy = cmp.Or(l.Copy, 2*l.Inflight)
+	l.CopyToSlowDisk = max(l.CopyToSlowDisk, l.Copy)
 	return l
 }
 
