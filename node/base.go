@@ -11,6 +11,7 @@ import (
 
 	"edged/internal/access/pairer"
 	"edged/internal/audit"
+	"edged/internal/base/cpu"
 	"edged/internal/env"
 	"edged/internal/progress"
 	"edged/node/board"
@@ -43,6 +44,7 @@ type base struct {
 	ident *storage.IdentityFile
 	view  *cluster.View
 	board board.Board
+	cpu   cpu.Watch
 	// lastStoreMetrics is nil until the store is about to close. A closed store no longer says what it has written.
 	lastStoreMetrics atomic.Pointer[storage.Metrics]
 
@@ -66,6 +68,9 @@ func newBase(cfg Config, opts Options) *base {
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	return b
 }
+
+// cpuHint returns the end for a message of this node about a slow disk or link; see cpu.Hint.
+func (b *base) cpuHint() string { return cpu.Hint("the node", b.cpu.Wait()) }
 
 // passConnectionsTo sets base.adopt. It comes before any port is open.
 func (b *base) passConnectionsTo(adopt func(net.Conn) net.Conn) { b.adopt = adopt }

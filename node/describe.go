@@ -149,6 +149,7 @@ func (n *Node) describeDevice() wire.DeviceStatus {
 	}
 	d.LastBackupRun = n.backups.LastRun()
 	d.CardFlushesPerDay = f.CardFlushesPerDay
+	d.CPUWaitMicros = n.cpu.Wait().Microseconds()
 	if took := n.syncs.Recent(); len(took) > 0 {
 		d.RecentSyncs = int32(len(took))
 		d.SyncMedianMicros = took[len(took)/2].Microseconds()

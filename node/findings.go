@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"edged/internal/access/certs"
@@ -76,7 +77,20 @@ func (n *Node) findings() []finding.Finding {
 	l.add(n.janitor.link.Findings(time.Now(), n.view.NodeText(l.node))...)
 	l.add(n.ports.devices.Findings()...)
 	l.add(limits.Findings(n.limitUses())...)
+	l.addCPUHint(n.cpuHint())
 	return l.all
+}
+
+// slownessCodes are the findings that blame a disk or a link for a delay, which a lack of CPU can cause too.
+var slownessCodes = []finding.Code{finding.DiskStalled, finding.LeadersFlap, finding.LinkFlaps, finding.SharedMoves}
+
+// addCPUHint appends a result of cpuHint to the findings about delays.
+func (l *findingList) addCPUHint(hint string) {
+	for i, f := range l.all {
+		if slices.Contains(slownessCodes, f.Code) {
+			l.all[i].What += hint
+		}
+	}
 }
 
 // settingsWithoutEffect returns a text for each security setting in force that cannot have its effect.

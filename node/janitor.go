@@ -64,6 +64,7 @@ func (n *Node) runJanitor(ctx context.Context) {
 			continue
 		case <-ticker.C:
 			n.reportProcessPause(time.Since(waits))
+			n.cpu.Tick()
 		case <-n.janitor.wakeup:
 		case <-ctx.Done():
 			return

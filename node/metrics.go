@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"edged/internal/base/finding"
 	"edged/internal/metrics"
 	"edged/metadata"
@@ -29,6 +31,8 @@ type metricsDeps struct{ n *Node }
 func (d metricsDeps) Ready() bool       { return d.n.unready() == nil }
 func (d metricsDeps) Outdated() bool    { return d.n.health.outdated.text() != "" }
 func (d metricsDeps) PausingLinks() int { return d.n.pausingLinks() }
+
+func (d metricsDeps) CPUWait() time.Duration { return d.n.cpu.Wait() }
 
 func (d metricsDeps) Findings() []finding.Finding  { return d.n.findings() }
 func (d metricsDeps) Status() (wire.Status, error) { return d.n.serve.Native().Status(d.n.ctx) }

@@ -58,5 +58,5 @@ func (n *Node) onPause(l partition.LinkPause) {
 		return
 	}
 	n.warnEvent(board.EventNetwork, fmt.Sprintf("the link from %s pauses again and again, for %v just now: Wi-Fi that saves power? (iw dev wlan0 set power_save off, there and here); its silence is borne for %v",
-		n.view.NodeText(l.Node), l.Pause.Round(10*time.Millisecond), l.Patience.Round(10*time.Millisecond)))
+		n.view.NodeText(l.Node), l.Pause.Round(10*time.Millisecond), l.Patience.Round(10*time.Millisecond))+n.cpuHint())
 }

@@ -22,6 +22,8 @@ func (r *reach) verdict() verdict.Verdict {
 	v := verdict.Of(r.servingFacts())
 	if v.Cause == verdict.DiskStalled && r.isFull() { // The log writer waits for room.
 		v.Err = fmt.Errorf("%w: %w", v.Err, record.ErrDiskFull)
+	} else if v.Cause == verdict.DiskStalled {
+		v.Err = fmt.Errorf("%w%s", v.Err, r.cpuHint())
 	}
 	return v
 }

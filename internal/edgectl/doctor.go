@@ -16,6 +16,7 @@ import (
 
 	"edged/client"
 	"edged/internal/access/lock"
+	"edged/internal/base/cpu"
 	"edged/internal/base/crash"
 	"edged/internal/base/finding"
 	"edged/internal/cluster/judge"
@@ -351,7 +352,8 @@ func checkNodes(f *findings, judged []finding.Finding, seen []nodeView, names no
 		f.addJudged(x, places[x.Node], names)
 	}
 	for _, v := range seen {
-		v.check(f, names)
+		v.check(f)
+		v.checkPauses(f, seen, names)
 	}
 }
 
@@ -433,7 +435,7 @@ func viewOf(ctx context.Context, cl client.Admin, n wire.Node) nodeView {
 func nodeName(n wire.Node) string { return strings.TrimSpace(fmt.Sprintf("%d %s", n.ID, n.Name)) }
 
 // check makes the checks of a node that only doctor makes.
-func (v *nodeView) check(f *findings, names nodeNames) {
+func (v *nodeView) check(f *findings) {
 	if v.err != nil {
 		return // The judge has a finding about the missing answer.
 	}
@@ -443,11 +445,35 @@ func (v *nodeView) check(f *findings, names nodeNames) {
 	}
 	f.addCrash(where, v.desc.CrashFile, v.desc.CrashedAtMs)
 	v.checkDevice(f, where)
+}
+
+// checkPauses warns of each connection to the node that pauses. A lack of CPU at either end looks the same.
+func (v *nodeView) checkPauses(f *findings, seen []nodeView, names nodeNames) {
 	for _, p := range v.desc.Peers {
-		if pause := time.Duration(p.PauseMs) * time.Millisecond; pause > 0 {
-			f.add("network", where, verdictWarning, fmt.Sprintf("the connection from %s pauses again and again, for up to %v", names.of(p.ID), pause),
-				judge.PowerSaveOff)
+		pause := time.Duration(p.PauseMs) * time.Millisecond
+		if pause <= 0 {
+			continue
 		}
+		hint := judge.CPUHint(names.of(v.node.ID), v.desc.Device)
+		if at := slices.IndexFunc(seen, func(other nodeView) bool { return other.node.ID == p.ID }); at >= 0 {
+			hint = cmp.Or(hint, judge.CPUHint(names.of(p.ID), seen[at].desc.Device))
+		}
+		what := fmt.Sprintf("the connection from %s pauses again and again, for up to %v", names.of(p.ID), pause)
+		f.add("network", nodeName(v.node), verdictWarning, what+hint, judge.PowerSaveOff)
+	}
+}
+
+// checkCPU warns of a node that lacks CPU. An older node reports no wait, and gets no line.
+func checkCPU(f *findings, where string, d wire.DeviceStatus) {
+	wait := judge.CPUWait(d)
+	what := fmt.Sprintf("work has waited %v for a core, on average over the last seconds", roundSync(wait))
+	switch {
+	case cpu.Lacks(wait):
+		f.add("cpu", where, verdictWarning, "the node lacks CPU: "+what,
+			"when many devices connect at once, that passes by itself; "+
+				"if it lasts, look for another busy program with top, or use a faster board")
+	case wait > 0:
+		f.add("cpu", where, verdictOK, what, "")
 	}
 }
 
@@ -478,6 +504,7 @@ func (v *nodeView) checkDevice(f *findings, where string) {
 	default:
 		f.add("disk", where, verdictOK, bytesText(v.desc.DiskFree)+" of "+bytesText(d.DiskTotal)+" free", "")
 	}
+	checkCPU(f, where, d)
 	v.checkSyncTime(f, where)
 	verdict = verdictOK
 	if d.WearDays >= 0 && d.WearDays < 365 {

@@ -14,7 +14,7 @@ func TestDoctor_namesTheCrashReportOfEachNodeOnce(t *testing.T) {
 	crashed := wire.NodeDescription{CrashFile: file, CrashedAtMs: 1000}
 	for _, desc := range []wire.NodeDescription{crashed, {}, crashed} {
 		v := nodeView{desc: desc}
-		v.check(f, namesOf(nil))
+		v.check(f)
 	}
 	if len(f.all) != 2 {
 		t.Fatalf("two nodes have crashed, and doctor finds %+v", f.all)

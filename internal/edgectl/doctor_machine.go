@@ -278,13 +278,18 @@ func checkSync(f *findings, dir string) {
 		f.add("fsync", here, verdictWarning, "not measured: "+err.Error(), unmeasuredAdvice(err))
 		return
 	}
+	judgeSyncs(f, took)
+}
+
+// judgeSyncs adds the verdict on a disk. Every SD card needs 10 ms or more for a sync, so that is no warning.
+func judgeSyncs(f *findings, took []time.Duration) {
 	slices.Sort(took)
 	half, worst := took[len(took)/2], took[len(took)-1]
 	text := fmt.Sprintf("a synced write of 4 KiB takes %v, the slowest of %d took %v", half.Round(10*time.Microsecond), len(took), worst.Round(10*time.Microsecond))
 	switch {
 	case worst >= time.Second || half >= tooSlowSync:
 		f.add("fsync", here, verdictFailure, text, "use an SSD, or a card of class A1 or better: this one is too slow")
-	case worst >= 100*time.Millisecond || half >= 10*time.Millisecond:
+	case worst >= 100*time.Millisecond:
 		f.add("fsync", here, verdictWarning, text, "nothing has to be done; an SSD or a better card acknowledges faster")
 	default:
 		f.add("fsync", here, verdictOK, text, "")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"edged/internal/cluster/judge"
 	"edged/units"
 )
 
@@ -27,6 +28,7 @@ func (v *nodeView) checkSyncTime(f *findings, where string) {
 	verdict := verdictOK
 	if median >= tooSlowSync {
 		verdict = verdictWarning
+		what += judge.CPUHint("the node", d)
 	}
 	const do = "use an SSD, or a card of class A1 or better: writes and elections that need this node wait for its card"
 	f.add("fsync", where, verdict, what, do)

@@ -273,6 +273,7 @@ func deviceRows(t *table, n wire.NodeDescription) {
 		disk += "; FULL: no records are accepted"
 	case judge.DiskIsStalled(d):
 		disk += fmt.Sprintf("; STUCK: no answer for %v", time.Duration(d.DiskStalledMs)*time.Millisecond)
+		disk += judge.CPUHint("the node", d)
 	}
 	t.row("disk", disk)
 	t.row("wear", wearText(d))

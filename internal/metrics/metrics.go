@@ -41,6 +41,8 @@ type Node interface {
 	Outdated() bool
 	// PausingLinks returns the number of links to other nodes that have recurring delays.
 	PausingLinks() int
+	// CPUWait returns how long the work of the process has lately waited for a core, on average.
+	CPUWait() time.Duration
 	// Findings returns the node's own findings. Findings asks no other node, but may wait for the disk.
 	Findings() []finding.Finding
 	// Status returns the status of the cluster from the node's own view, or an error if the node has no such view.

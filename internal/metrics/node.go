@@ -26,6 +26,8 @@ func (m *Metrics) registerHealth() {
 	m.gauge("edged_peers_up", "Nodes that are connected.", func() float64 { return float64(len(m.src.View.Up()) - 1) })
 	m.gauge("edged_pausing_links", "Nodes whose frames are held up on their way again and again, as by Wi-Fi that saves power.",
 		func() float64 { return float64(m.src.Node.PausingLinks()) })
+	m.gauge("edged_cpu_wait_seconds", "How long work has waited for a core, on average over the last 10 to 15 s.",
+		func() float64 { return m.src.Node.CPUWait().Seconds() })
 }
 
 // core returns a function that reads a figure of the Raft groups, 0 before the node is in a cluster.

@@ -80,8 +80,8 @@ func (c *Clock) attach(dir env.Dir) {
 // Look checks the wall clock: it detects steps against age, the process uptime, and updates the trust. It returns
 // messages for the event log.
 func (c *Clock) Look(age time.Duration) (messages []string) {
+	now := c.wall().Round(0) // This comes first, because any delay since the reading of age looks like a step.
 	synced, why := c.synced()
-	now := c.wall().Round(0)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	offset := time.Duration(now.UnixNano()) - age

@@ -129,3 +129,16 @@ func TestClock_alwaysTrusted(t *testing.T) {
 	f.after(time.Second, -365*24*time.Hour, "stepped back", "not trusted: it says 2025-12-01") // not a time that is impossible
 	f.may(false)
 }
+
+// On a node that lacks CPU, the question whether the clock is synchronised can take seconds.
+func TestClock_aSlowLookIsNoStep(t *testing.T) {
+	f := newFakeClock(t, aDay, true, "")
+	f.after(0, 0, "the clock is trusted")
+	f.Clock.synced = func() (bool, string) {
+		f.age += 3 * time.Second
+		f.now = f.now.Add(3 * time.Second)
+		return true, "the test says so"
+	}
+	f.after(5*time.Second, 0)
+	f.after(5*time.Second, 0)
+}

@@ -381,6 +381,7 @@ func (m *DeviceStatus) walk(w *walker) {
 	num(w, &m.RecentSyncs)
 	num(w, &m.SyncMedianMicros)
 	num(w, &m.SyncSlowestMicros)
+	num(w, &m.CPUWaitMicros)
 }
 
 func (m *PeerStatus) walk(w *walker) {

@@ -560,6 +560,8 @@ type DeviceStatus struct {
 	RecentSyncs       int32 `json:"recent_syncs,omitempty"`
 	SyncMedianMicros  int64 `json:"sync_median_us,omitempty"`
 	SyncSlowestMicros int64 `json:"sync_slowest_us,omitempty"`
+	// CPUWaitMicros is how long the node's work has lately waited for a core, on average. An older node sends 0.
+	CPUWaitMicros int64 `json:"cpu_wait_us,omitempty"`
 }
 
 // PeerStatus is how one node sees another.

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -116,7 +117,7 @@ func (c *cluster) probe(from record.NodeID, r wire.Reach) []finding.Finding {
 		what := fmt.Sprintf("cannot reach %s at %s (%s): %s", to, r.Addr, r.Protocol, c.names.Replace(r.Problem))
 		return one(finding.Network, from, finding.Failure, what, probeAdvice(causeOf(r), to))
 	case roundTrip > slowProbe:
-		what := fmt.Sprintf("%s takes %v to answer (%s)", to, roundTrip, r.Protocol)
+		what := fmt.Sprintf("%s takes %v to answer (%s)", to, roundTrip, r.Protocol) + c.linkCPUHint(from, r.Node)
 		return one(finding.Network, from, finding.Warning, what, PowerSaveOff)
 	case r.Protocol == "native" && skew.Abs() > skewWarning:
 		severity := finding.Warning
@@ -127,6 +128,12 @@ func (c *cluster) probe(from record.NodeID, r wire.Reach) []finding.Finding {
 			"connect both nodes to a time server; without one, let a node serve the time with chrony")
 	}
 	return nil
+}
+
+// linkCPUHint is CPUHint for the link between two nodes, either of which may lack CPU.
+func (c *cluster) linkCPUHint(a, b record.NodeID) string {
+	hintOf := func(id record.NodeID) string { return CPUHint(c.names.Of(id), c.Answers[id].Description.Device) }
+	return cmp.Or(hintOf(a), hintOf(b))
 }
 
 func probeAdvice(cause finding.Cause, to string) string {

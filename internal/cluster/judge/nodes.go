@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/base/cpu"
 	"edged/internal/base/finding"
 	"edged/internal/cluster/verdict"
 	"edged/record"
@@ -211,10 +212,18 @@ func unreportedDiskTrouble(d wire.DeviceStatus, own []finding.Finding) (all []fi
 		add(finding.DiskFull, "its disk is full, and it accepts no records")
 	}
 	if DiskIsStalled(d) {
-		add(finding.DiskStalled, "its disk has not answered for "+shortDuration(d.DiskStalledMs))
+		add(finding.DiskStalled, "its disk has not answered for "+shortDuration(d.DiskStalledMs)+CPUHint("the node", d))
 	}
 	return all
 }
+
+// CPUWait returns how long the work of a node has lately waited for a core.
+func CPUWait(d wire.DeviceStatus) time.Duration {
+	return time.Duration(d.CPUWaitMicros) * time.Microsecond
+}
+
+// CPUHint returns the end for a message about a slow disk or link of a node; see cpu.Hint.
+func CPUHint(node string, d wire.DeviceStatus) string { return cpu.Hint(node, CPUWait(d)) }
 
 // DiskIsStalled reports whether a sync hangs, by the node's own limit. The figure also shows each sync of a card that
 // is merely slow.
