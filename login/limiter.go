@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/cpu"
 	"edged/record"
 )
 
@@ -109,6 +110,7 @@ func trackedName(name string) string { return strings.Clone(name[:min(len(name),
 
 func (s *failureLimiter) init() {
 	s.passwords.slots = &slots{passwordSlots, map[string]int{}}
+	s.passwords.beside = cpu.AllCoresButOne() - 1
 	s.remembered.slots = s.passwords.slots
 	s.proofs.slots = &slots{proofSlots, map[string]int{}}
 	s.counts, s.known, s.wrong = map[string]*count{}, map[string]bool{}, map[digest]bool{}
@@ -131,7 +133,7 @@ func (s *failureLimiter) attempt(ctx context.Context, l *checkQueue, c *caller, 
 	began := time.Now()
 	right := check()
 	pause := s.recordAttempt(l, c, right, began)
-	s.leave(l, right, time.Since(began))
+	s.leave(l, c, right, time.Since(began))
 	if !right {
 		s.report(c, ErrWrong)
 	}

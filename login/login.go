@@ -5,6 +5,7 @@
 //	limiter.go   the rate limit on failed sign-ins
 //	queue.go     the order in which passwords are checked
 //	remember.go  the cache of verified passwords
+//	renew.go     the replacement of imported keys
 //	recheck.go   whether the sign-in of an open connection still holds
 //	audit.go     changes, refusals and limits, for the audit trail
 //	refusals.go  the table of clients that were turned away, and what it may say of a sign-in
@@ -47,7 +48,8 @@ type Desk struct {
 	// Asked, if set before the first use, is called with each authorization decision. It must not block.
 	Asked func(who rights.Who, op rights.Operation, on rights.Resource, may bool)
 
-	// Renew, if set before the first use, stores new keys for a user whose old one is too weak for SCRAM.
+	// Renew, if set before the first use, stores new keys for a user whose old one is too weak for SCRAM. If it
+	// fails because the user no longer has old, the policy must show the user's present keys by then.
 	Renew func(ctx context.Context, name string, old rights.Key, keys []rights.Key) error
 
 	// Record, if set before the first use, receives changes, failed sign-ins, refusals and limits. It must not block.
@@ -70,6 +72,7 @@ type Desk struct {
 	meters   meters
 	refusals refusalTable
 	secret   [sha256.Size]byte // of this process
+	renewing chan struct{}     // It has a token while a renewal computes.
 
 	mu       sync.Mutex
 	verified map[string]remembered // by user
@@ -77,7 +80,7 @@ type Desk struct {
 
 // New returns a desk for the users of a policy, which may change.
 func New(policy func() *rights.Policy) *Desk {
-	d := &Desk{policy: policy, verified: map[string]remembered{}}
+	d := &Desk{policy: policy, verified: map[string]remembered{}, renewing: make(chan struct{}, 1)}
 	d.IsMQTTLog = func(string) bool { return false }
 	d.IsFileUser = func(string) bool { return false }
 	d.limiter.init()
@@ -178,14 +181,7 @@ func (d *Desk) Password(ctx context.Context, from, name string, password []byte,
 			who.By = rights.File
 			return true
 		}
-		if right, ok := d.verifiedDigest(name, key); ok {
-			return right.equal(given)
-		}
-		if d.limiter.wasWrong(given) || !Fits(key, password) || user == nil {
-			return false
-		}
-		d.remember(name, key, given)
-		return true
+		return d.isRight(name, key, given, password) && user != nil
 	})
 	if err != nil {
 		return rights.Who{}, err
@@ -194,10 +190,11 @@ func (d *Desk) Password(ctx context.Context, from, name string, password []byte,
 		return who, nil
 	}
 	if key.Iterations < minScramIterations && d.Renew != nil {
-		if keys, err := newKeys(string(password), Origin(key)); err == nil && d.Renew(ctx, name, key, keys) == nil {
-			key, given = keys[0], d.digestOf(name, keys[0], password)
-			d.remember(name, key, given)
+		key, err = d.renew(ctx, name, key, password)
+		if err != nil {
+			return rights.Who{}, err
 		}
+		given = d.digestOf(name, key, password)
 	}
 	who.Key = key.Mark()
 	conn.last.Store(&given)

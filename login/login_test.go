@@ -222,17 +222,18 @@ func TestFailureLimiter_leaveTheMachineToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s failureLimiter
 		s.init()
+		s.passwords.beside = 2                    // as on four cores
 		const derivation = 100 * time.Millisecond // on a board of the first generation
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var wg sync.WaitGroup
-		busy := time.Duration(0)
+		var spent atomic.Int64
 		for i := range 400 {
 			wg.Go(func() {
 				for ctx.Err() == nil {
 					_ = s.try(ctx, &s.passwords, fmt.Sprint("10.0.0.", i%100), fmt.Sprint("user", i), func() bool {
 						time.Sleep(derivation)
-						busy += derivation // one at a time
+						spent.Add(int64(derivation))
 						return false
 					})
 				}
@@ -250,7 +251,7 @@ func TestFailureLimiter_leaveTheMachineToOthers(t *testing.T) {
 			}
 		}
 		wg.Wait()
-		if busy > 15*time.Second+derivation || busy < 10*time.Second {
+		if busy := time.Duration(spent.Load()); busy > 15*time.Second+derivation || busy < 10*time.Second {
 			t.Errorf("%v of a minute went into wrong passwords", busy)
 		}
 	})

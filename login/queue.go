@@ -10,12 +10,14 @@ import (
 	"edged/record"
 )
 
-// checkQueue runs one password check at a time. The client whose address has the fewest failures goes first, then the
-// one that came first. So guessers wait for each other and do not delay other clients. failureLimiter.mu guards it.
+// checkQueue orders the password checks. The client whose address has the fewest failures goes first, then the one that
+// came first. So guessers wait for each other and do not delay other clients. failureLimiter.mu guards it.
 type checkQueue struct {
 	slots *slots
-	// busy is set from the moment a caller is admitted until it calls leave.
-	busy          bool
+	// beside is how many checks may run beside the first check. Only clients without failures get those places.
+	beside int
+	// running has each caller from the moment it is admitted until it calls leave.
+	running       []*caller
 	cooldownUntil time.Time // until then, addresses with failures are not admitted
 	waiting       []*caller
 }
@@ -63,7 +65,7 @@ func (s *failureLimiter) giveUp(ctx context.Context, l *checkQueue, c *caller) e
 	case i >= 0:
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 	default: // it was admitted just now: admit the next one
-		l.busy = false
+		l.end(c)
 		s.nextLocked(l)
 	}
 	if blocked {
@@ -73,10 +75,10 @@ func (s *failureLimiter) giveUp(ctx context.Context, l *checkQueue, c *caller) e
 }
 
 // leave releases the queue. After a failed check it delays the next one, to bound the CPU time that guessing takes.
-func (s *failureLimiter) leave(l *checkQueue, right bool, took time.Duration) {
+func (s *failureLimiter) leave(l *checkQueue, c *caller, right bool, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l.busy = false
+	l.end(c)
 	if !right {
 		if began := time.Now().Add(-took); l.cooldownUntil.Before(began) {
 			l.cooldownUntil = began
@@ -93,24 +95,52 @@ func (s *failureLimiter) leave(l *checkQueue, right bool, took time.Duration) {
 	s.nextLocked(l)
 }
 
-// nextLocked admits the best-ranked client that has a free slot.
+// nextLocked admits clients until all places are taken, or no client may have a place.
 func (s *failureLimiter) nextLocked(l *checkQueue) {
-	if l.busy {
-		return
-	}
-	next, fewest, coolingDown := -1, 0, time.Now().Before(l.cooldownUntil)
-	for i, c := range l.waiting {
-		if n := s.rankLocked(c); (n == 0 || !coolingDown) && (next < 0 || n < fewest) && !s.blockedLocked(l, c) {
-			if next, fewest = i, n; n == 0 {
-				break
-			}
+	for len(l.running) <= l.beside {
+		next := s.bestLocked(l)
+		if next < 0 {
+			return
 		}
-	}
-	if next >= 0 {
-		l.busy = true
+		l.running = append(l.running, l.waiting[next])
 		close(l.waiting[next].admitted)
 		l.waiting = slices.Delete(l.waiting, next, next+1)
 	}
+}
+
+// bestLocked returns the index of the best-ranked client that may be admitted now, or -1.
+func (s *failureLimiter) bestLocked(l *checkQueue) (best int) {
+	admitsGuessers := len(l.running) == 0 && !time.Now().Before(l.cooldownUntil)
+	best = -1
+	bestRank := 0
+	for i, c := range l.waiting {
+		if l.runsCheckLike(c) {
+			continue
+		}
+		rank := s.rankLocked(c)
+		isBetter := best < 0 || rank < bestRank
+		mayRun := rank == 0 || admitsGuessers
+		if !isBetter || !mayRun || s.blockedLocked(l, c) {
+			continue
+		}
+		if rank == 0 {
+			return i
+		}
+		best = i
+		bestRank = rank
+	}
+	return best
+}
+
+// runsCheckLike reports whether a running check has a client's address or name. A wrong password takes its slots only
+// after its check, so two such checks at once would exceed the slots.
+func (l *checkQueue) runsCheckLike(c *caller) bool {
+	return slices.ContainsFunc(l.running, func(other *caller) bool { return other.from == c.from || other.name == c.name })
+}
+
+// end frees the place of an admitted client.
+func (l *checkQueue) end(c *caller) {
+	l.running = slices.DeleteFunc(l.running, func(other *caller) bool { return other == c })
 }
 
 // rankLocked orders a queue, lowest first. It is the number of recent wrong passwords from a client's address, or 0 if

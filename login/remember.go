@@ -6,6 +6,8 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
+	"strings"
 	"sync/atomic"
 
 	"edged/rights"
@@ -34,16 +36,38 @@ type remembered struct {
 	password digest
 }
 
-// maxRemembered bounds the users whose right password is remembered.
-const maxRemembered = 1000
+// isRight reports whether a password fits a key. It hashes the right password of a user only once. given is the digest
+// of the password.
+func (d *Desk) isRight(name string, key rights.Key, given digest, password []byte) bool {
+	if right, ok := d.verifiedDigest(name, key); ok {
+		return right.equal(given)
+	}
+	if d.limiter.wasWrong(given) || !Fits(key, password) {
+		return false
+	}
+	d.remember(name, key, given)
+	return true
+}
 
+// isCurrent reports whether a user's passwords are checked against a key now.
+func (d *Desk) isCurrent(name string, key rights.Key) bool {
+	user := d.policy().User(name)
+	return user != nil && len(user.Keys) > 0 && user.Keys[0].Mark() == key.Mark()
+}
+
+// remember keeps the right password of a user. The limit on users bounds the cache, which takes about 150 bytes for
+// each user.
 func (d *Desk) remember(name string, key rights.Key, password digest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.verified) >= maxRemembered {
-		clear(d.verified)
+	// A check against a key that has been replaced meanwhile must not displace the password of the new key.
+	if !d.isCurrent(name, key) {
+		return
 	}
-	d.verified[name] = remembered{key.Mark(), password}
+	d.verified[strings.Clone(name)] = remembered{key.Mark(), password} // The name may be a part of a large request.
+	if policy := d.policy(); len(d.verified) > len(policy.Users) {
+		maps.DeleteFunc(d.verified, func(name string, _ remembered) bool { return policy.User(name) == nil })
+	}
 }
 
 // verifiedDigest returns the digest of the password that fits a user's key, if it is remembered.

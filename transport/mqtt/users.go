@@ -2,7 +2,10 @@ package mqtt
 
 import (
 	"bytes"
+	"crypto/hmac"
 	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
 	"crypto/sha512"
 	"crypto/subtle"
 	"encoding/base64"
@@ -13,6 +16,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"edged/charset"
 	"edged/login"
@@ -38,6 +43,19 @@ type Users map[string]entry
 type entry struct {
 	iterations int // of PBKDF2; 0 is the older kind, a plain SHA-512
 	salt, hash []byte
+	// right has the digest of the password, once a check has found the password right. All copies of the entry share it.
+	right *atomic.Pointer[digest]
+}
+
+// digest stands for a password. It is quick to make, and is keyed with a secret of this process.
+type digest [sha256.Size]byte
+
+var digestSecret = sync.OnceValue(rand.Text)
+
+func (l entry) digestOf(password []byte) digest {
+	mac := hmac.New(sha256.New, slices.Concat([]byte(digestSecret()), l.salt))
+	_, _ = mac.Write(password) // A hash never fails.
+	return digest(mac.Sum(nil))
 }
 
 // ParseUsers reads a file that mosquitto_passwd has written. Of two lines with the same name the last counts.
@@ -61,6 +79,7 @@ func ParseUsers(file []byte) (Users, error) {
 var errLogin = errors.New("not a password of mosquitto")
 
 func parseLogin(text string) (l entry, err error) {
+	l.right = new(atomic.Pointer[digest])
 	parts := strings.Split(text, "$")
 	switch {
 	case len(parts) == 5 && parts[0] == "" && parts[1] == "7":
@@ -112,12 +131,26 @@ func (l Login) ImportedKey() (rights.Key, error) {
 	return l.Key()
 }
 
-// Check reports whether a user has a password. The empty password is never right.
+// Check reports whether a user has a password. The empty password is never right. The right password is hashed
+// only once, and a wrong password each time.
 func (u Users) Check(name string, password []byte) bool {
 	l, ok := u[name]
 	if !ok || len(password) == 0 {
 		return false
 	}
+	given := l.digestOf(password)
+	if right := l.right.Load(); right != nil && hmac.Equal(right[:], given[:]) {
+		return true
+	}
+	if !l.fits(password) {
+		return false
+	}
+	l.right.Store(&given)
+	return true
+}
+
+// fits hashes a password as the file's entry was hashed, and compares the two.
+func (l entry) fits(password []byte) bool {
 	var hash []byte
 	if l.iterations > 0 {
 		var err error

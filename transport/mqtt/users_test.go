@@ -38,3 +38,17 @@ func TestUsers_readMosquittosFile(t *testing.T) {
 		}
 	}
 }
+
+func TestUsers_hashTheRightPasswordOnce(t *testing.T) {
+	u, err := ParseUsers([]byte(passwords))
+	if err != nil || !u.Check("plc7", []byte("sécret pass")) {
+		t.Fatal(err)
+	}
+	clear(u["plc7"].hash) // No password fits the hash from now on.
+	if !u.Check("plc7", []byte("sécret pass")) {
+		t.Error("the password was hashed again")
+	}
+	if u.Check("plc7", []byte("alt")) || u.Check("old", []byte("sécret pass")) {
+		t.Error("a wrong password is taken")
+	}
+}

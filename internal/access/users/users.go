@@ -313,9 +313,15 @@ func ruleOf(r wire.Rule) (rights.Rule, error) {
 }
 
 // RenewKeys replaces the keys of a user with new ones for the same password, unless the password has changed since old
-// was read.
+// was read. If the keys have changed, it fails once this node has that change; see login.Desk.Renew.
 func (reg *Registry) RenewKeys(ctx context.Context, name string, old rights.Key, keys []rights.Key) error {
-	return reg.Change(ctx, &metadata.ChangeUser{User: rights.User{Name: name, Keys: keys}, SameAdmin: true, Instead: old.Mark()})
+	user := rights.User{Name: name, Keys: keys}
+	err := reg.Change(ctx, &metadata.ChangeUser{User: user, SameAdmin: true, Instead: old.Mark()})
+	if !errors.Is(err, record.ErrRefused) {
+		return err
+	}
+	hasChange := func(p *metadata.Picture) bool { return !hasKey(p.Policy().User(name), old) }
+	return errors.Join(err, reg.cfg.View.Await(ctx, hasChange))
 }
 
 // PutQuota makes, changes or removes a quota; see wire.Broker.
