@@ -69,6 +69,7 @@ func (f *mqttFront) openListeners(deps mqttDeps) (mqtt.Config, error) {
 	if len(f.listeners) > 0 {
 		f.accept = transport.New(transport.Config{
 			MaxConns: f.memory.mqttConns + f.memory.conns, AwaitClaim: true, Limited: f.limitedAt, Logger: f.log,
+			HandshakeTimeout: mqttHandshakeTimeout,
 		})
 	}
 	return mqtt.Config{

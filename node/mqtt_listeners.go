@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"syscall"
+	"time"
 
 	"edged/internal/access/refusals"
 	"edged/internal/listener"
@@ -17,6 +18,9 @@ import (
 	"edged/transport"
 	"edged/transport/wire"
 )
+
+// mqttHandshakeTimeout bounds the TLS handshake of an MQTT client. A microcontroller may compute for over 10 s.
+const mqttHandshakeTimeout = 30 * time.Second
 
 // mqttListener is a listener for MQTT clients.
 type mqttListener struct {
@@ -110,7 +114,9 @@ func (f *mqttFront) secure(l mqttListener) handshake {
 			return secured, err
 		}
 		cause := err.Error()
-		if hasLeftHandshake(err) {
+		if reason := whyTooSlow(err); reason != "" {
+			cause = reason
+		} else if hasLeftHandshake(err) {
 			cause = "it left during the TLS handshake; it may not trust the listener's certificate"
 		}
 		who := rights.Who{Host: login.HostOf(nc.RemoteAddr())}

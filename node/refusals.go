@@ -18,6 +18,7 @@ import (
 	"edged/internal/rpc"
 	"edged/login"
 	"edged/metadata"
+	"edged/transport"
 	"edged/transport/secure"
 )
 
@@ -90,13 +91,31 @@ func countFailedTLS(desk *login.Desk, protocol refusals.Protocol, nc net.Conn, e
 		Protocol: protocol, Kind: refusals.TLS, Address: login.HostOf(nc.RemoteAddr()), Reason: err.Error(),
 		Advice: advice,
 	}
-	if hasLeftHandshake(err) {
+	if reason := whyTooSlow(err); reason != "" {
+		r.Reason = reason
+		r.Advice = slowHandshakeAdvice
+	} else if hasLeftHandshake(err) {
 		r.Reason = "the client left during the TLS handshake, and may not trust the node's certificate"
 	}
 	if refused, ok := errors.AsType[*keyfile.RefusedError](err); ok {
 		r.User = refused.Cert.Subject.CommonName
 	}
 	desk.TurnedAway(r)
+}
+
+// slowHandshakeAdvice is the advice for a TLS handshake that has failed only for lack of time.
+const slowHandshakeAdvice = "If many devices connect at once, the node may lack CPU, which `edgectl doctor` shows " +
+	"and which passes by itself. Otherwise check the client's speed and its network."
+
+// whyTooSlow returns the reason of a TLS handshake that has failed for lack of time, and "" for any other error.
+func whyTooSlow(err error) string {
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return "the TLS handshake was too slow, and did not end within the port's timeout"
+	case errors.Is(err, transport.ErrGaveUp):
+		return transport.ErrGaveUp.Error()
+	}
+	return ""
 }
 
 // hasLeftHandshake reports whether the client has given up a TLS handshake. OpenSSL refuses a certificate with an

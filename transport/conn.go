@@ -21,6 +21,10 @@ type Conn struct {
 
 	bounded bool // Secure has it, and may read left more bytes
 	left    int
+	// greeting is nil unless Secure has the connection, and has not yet answered a TLS handshake.
+	greeting *greeting
+	// hasWaitedLong is true if the greeting has waited longWait for its turn. Only the reader touches the field.
+	hasWaitedLong bool
 
 	arrival *arrival // nil unless a Server accepted it, or Track has it
 }
@@ -66,12 +70,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if !c.bounded {
 		return c.read(b)
 	}
-	if c.left == 0 {
-		return 0, errHandshake
-	}
-	n, err := c.Conn.Read(b[:min(len(b), c.left)])
-	c.left -= n
-	return n, err
+	return c.readHandshake(b)
 }
 
 // read leaves a client that never pauses to the net package: the runtime's monitor has to be awake to preempt its goroutine.
@@ -86,6 +85,7 @@ func (c *Conn) read(b []byte) (n int, err error) {
 }
 
 func (c *Conn) Write(b []byte) (int, error) {
+	c.endGreeting()
 	if c.socket == nil {
 		return c.Conn.Write(b)
 	}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"edged/internal/base/cpu"
 )
 
 // Defaults of Config.
@@ -48,9 +50,11 @@ type Config struct {
 	// 0: DefaultFirstByteTimeout.
 	FirstByteTimeout time.Duration
 	// Secure, if set, sees each connection with its first four bytes before Route does, and returns what to go on with:
-	// nc, or what it decrypts it to. An error closes it. ctx ends after DefaultFirstByteTimeout: a client that has
-	// begun has no reason to pause.
+	// nc, or what it decrypts it to. An error closes it. ctx ends after HandshakeTimeout. TLS handshakes take
+	// turns on all cores but one, so a read of nc may wait for other connections, and may fail with ErrGaveUp.
 	Secure func(ctx context.Context, first [4]byte, nc net.Conn) (net.Conn, error)
+	// HandshakeTimeout is how long Secure may take. 0: DefaultFirstByteTimeout.
+	HandshakeTimeout time.Duration
 	// Route chooses a handler by the first four bytes, which the handler reads again. If it returns nil, the connection
 	// is closed.
 	Route func(first [4]byte) Handler
@@ -78,6 +82,7 @@ type Server struct {
 	}
 	running sync.WaitGroup // added to only under mu and only while not closed
 	done    chan struct{}  // closed by Close
+	turns   chan struct{}  // see greeting.go
 
 	accepted, refused, silent atomic.Int64
 }
@@ -98,10 +103,13 @@ func New(cfg Config) *Server {
 	if cfg.FirstByteTimeout <= 0 {
 		cfg.FirstByteTimeout = DefaultFirstByteTimeout
 	}
+	if cfg.HandshakeTimeout <= 0 {
+		cfg.HandshakeTimeout = DefaultFirstByteTimeout
+	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	s := &Server{cfg: cfg, done: make(chan struct{})}
+	s := &Server{cfg: cfg, done: make(chan struct{}), turns: make(chan struct{}, cpu.AllCoresButOne())}
 	s.mu.listeners = map[net.Listener]struct{}{}
 	s.mu.conns = map[net.Conn]*arrival{}
 	return s
@@ -262,7 +270,7 @@ func (s *Server) route(conn net.Conn, a *arrival, port *Port) (Handler, *Conn) {
 		return nil, nil
 	}
 	if port.Secure != nil {
-		secured, err := port.secure(peeked)
+		secured, err := s.secure(port, peeked)
 		if err != nil && !s.has(conn) {
 			s.cfg.Logger.Debug("a handshake is ended to make room", "from", conn.RemoteAddr())
 		} else if err != nil {
@@ -287,12 +295,14 @@ func (s *Server) route(conn net.Conn, a *arrival, port *Port) (Handler, *Conn) {
 	return handle, peeked
 }
 
-func (p *Port) secure(plain *Conn) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), DefaultFirstByteTimeout)
+func (s *Server) secure(p *Port, plain *Conn) (*Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.HandshakeTimeout)
 	defer cancel()
+	plain.beginGreeting(ctx, s.turns, s.cfg.HandshakeTimeout)
 	plain.bounded, plain.left = true, handshakeBytes
 	nc, err := p.Secure(ctx, plain.first, plain)
 	plain.bounded = false
+	plain.endGreeting()
 	if err != nil || nc == net.Conn(plain) {
 		return plain, err
 	}
