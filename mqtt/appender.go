@@ -18,6 +18,10 @@ import (
 const (
 	// batchBytes is how large a batch of messages grows. A larger message has one of its own.
 	batchBytes = 128 << 10
+	// A batch with messages of at least bulkMessageBytes grows to bulkBatchBytes, which the default max.message.bytes
+	// allows. Each batch costs a commit, so a camera's frames would otherwise be written one at a time.
+	bulkMessageBytes = 16 << 10
+	bulkBatchBytes   = 1<<20 - 4<<10
 )
 
 var errAborted = errors.New("an earlier message of the client was not written")
@@ -98,8 +102,9 @@ func (a *appender) close() {
 	a.closed = true
 }
 
-// take removes the messages for the next batch from a queue. If none is due, the queue's goroutine has to end.
-func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (taken []*mqttsession.Publish) {
+// take removes the messages for the next batch from a queue. If none is due, the queue's goroutine has to end. The
+// batch has at most so many messages, and about room bytes, of which small messages take at most batchBytes.
+func (a *appender) take(tp record.TopicPartition, q *appendQueue, most, room int) (taken []*mqttsession.Publish) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if q.due == 0 {
@@ -110,8 +115,13 @@ func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (tak
 		return nil
 	}
 	n := 0
-	for bytes := 0; n < min(len(q.waiting), most) && bytes < batchBytes; n++ {
-		bytes += len(q.waiting[n].Key) + len(q.waiting[n].Payload) + recordWeight/2
+	for smallRoom := batchBytes; n < min(len(q.waiting), most) && min(room, smallRoom) > 0; n++ {
+		p := q.waiting[n]
+		size := len(p.Key) + len(p.Payload) + recordWeight/2
+		room -= size
+		if !isBulk(p) {
+			smallRoom -= size
+		}
 	}
 	taken = slices.Clone(q.waiting[:n])
 	clear(q.waiting[:n])
@@ -120,6 +130,17 @@ func (a *appender) take(tp record.TopicPartition, q *appendQueue, most int) (tak
 		q.waiting, q.bytes = nil, 0
 	}
 	return taken
+}
+
+func isBulk(p *mqttsession.Publish) bool { return len(p.Payload) >= bulkMessageBytes }
+
+// batchRoom returns how large a batch for a topic may grow.
+func (a *appender) batchRoom(topic string) int {
+	largest := a.srv.cfg.LargestBatch
+	if largest == nil || largest(topic) < bulkBatchBytes {
+		return batchBytes
+	}
+	return bulkBatchBytes
 }
 
 // putBack returns messages to the front of their queue.
@@ -135,8 +156,9 @@ func (a *appender) putBack(q *appendQueue, all []*mqttsession.Publish) {
 func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 	stall := stall{srv: a.srv, tp: tp}
 	defer stall.result(nil)
+	room := a.batchRoom(tp.Topic)
 	for most := batchBytes; ; { // records in a batch
-		taken := a.take(tp, q, most)
+		taken := a.take(tp, q, most, room)
 		if taken == nil {
 			return
 		}
@@ -148,7 +170,7 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 				continue
 			}
 		}
-		batch, data, rest := a.fill(taken)
+		batch, data, rest := a.fill(taken, room)
 		a.putBack(q, rest)
 		if len(batch) == 0 {
 			continue
@@ -165,6 +187,9 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 			stall.result(err)
 		}
 		switch {
+		case errors.Is(err, record.ErrTooLarge) && len(batch) > 1 && room > batchBytes: // The topic's limit has shrunk.
+			room = batchBytes // Fewer records in a batch would give each reading of a sensor a commit of its own.
+			a.putBack(q, batch)
 		case errors.Is(err, record.ErrTooLarge) && len(batch) > 1: // the topic takes less than batchBytes
 			most = len(batch) / 2
 			a.putBack(q, batch)
@@ -194,15 +219,20 @@ func (a *appender) run(tp record.TopicPartition, q *appendQueue) {
 
 var (
 	builders     = sync.Pool{New: func() any { return record.NewBuilder(record.None, batchBytes) }}
+	bulkBuilders = sync.Pool{New: func() any { return record.NewBuilder(record.None, bulkBatchBytes) }}
 	gzipBuilders = sync.Pool{New: func() any { return record.NewBuilder(record.Gzip, batchBytes) }}
 )
 
 // fill builds a batch of the first messages, and returns it with them and the others. A message that is too large for the
 // builder gets a batch of its own.
-func (a *appender) fill(waiting []*mqttsession.Publish) (batch []*mqttsession.Publish, data record.Batch, rest []*mqttsession.Publish) {
+func (a *appender) fill(
+	waiting []*mqttsession.Publish, room int,
+) (batch []*mqttsession.Publish, data record.Batch, rest []*mqttsession.Publish) {
 	pool := &builders
 	if compresses(waiting) {
 		pool = &gzipBuilders
+	} else if room > batchBytes && len(waiting) > 1 && slices.ContainsFunc(waiting, isBulk) {
+		pool = &bulkBuilders
 	}
 	b := pool.Get().(*record.Builder)
 	defer pool.Put(b)

@@ -34,6 +34,9 @@ type fakeCluster struct {
 	changed  chan struct{} // closed and replaced when a node may reach the log again, dies, or a topic changes
 
 	catchingUp bool // nodes do not trust their copies of the metadata, as after a start
+
+	// batchLimit is the size of the largest batch that the log takes, or 0 for any size.
+	batchLimit int
 }
 
 type fakeTopic struct {
@@ -402,6 +405,9 @@ func (a *fakeAppend) land() (record.Offset, error) {
 	}
 	if a.full || a.fails() {
 		return -1, record.ErrDiskFull
+	}
+	if a.batchLimit > 0 && len(a.batch) > a.batchLimit {
+		return -1, record.ErrTooLarge
 	}
 	if err := a.batch.Verify(); err != nil {
 		return -1, err

@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,6 +98,8 @@ type fakeWorld struct {
 
 	// hasGoodLinks is true if every broadcast arrives, in order.
 	hasGoodLinks bool
+	// largestBatch is the max.message.bytes that the nodes know of every topic. 0 is the default.
+	largestBatch atomic.Int32
 }
 
 type fakeNode struct {
@@ -139,6 +142,7 @@ func (w *fakeWorld) start(i int) {
 		Caller: func(net.Conn) login.Caller { return login.Caller{} },
 		Users:  func() mqtt.Users { return nil },
 		Conns:  1000, Bytes: 8 << 20, State: 4 << 20, Retained: w.retained, Packet: 2 << 20,
+		LargestBatch: func(string) int32 { return cmp.Or(w.largestBatch.Load(), 1<<20+12) },
 	})
 	n.log, n.server, n.host = log, server, n.host.Replace()
 	keeper := server.StartQueues(w.survey)
