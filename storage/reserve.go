@@ -3,12 +3,14 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/base/paced"
 	"edged/record"
 )
 
@@ -61,7 +63,7 @@ func (r *reserve) restore() error {
 		return err
 	}
 	if err = f.Preallocate(0, r.size); errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) {
-		err = fillZeros(f, r.size)
+		err = fillZeros(paced.NewWriter(f), r.size)
 	}
 	if err = join(err, f.Close()); err != nil {
 		_ = r.fs.Remove(r.path) // a part of it is no use
@@ -72,7 +74,7 @@ func (r *reserve) restore() error {
 }
 
 // fillZeros is for file systems that cannot set room aside.
-func fillZeros(f vfs.File, size int64) error {
+func fillZeros(f io.Writer, size int64) error {
 	zeros := make([]byte, 64<<10)
 	for size > 0 {
 		n, err := f.Write(zeros[:min(size, int64(len(zeros)))])

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"edged/internal/base/paced"
 	"edged/record"
 )
 
@@ -18,10 +19,13 @@ const segmentBytes = 64 << 20
 type Writer struct {
 	dir    string
 	lock   *os.File
-	number int64                   // of the newest data file
-	dirty  map[string]bool         // data files that are not synced
-	room   func(bytes int64) error // Options.Room
-	failed error                   // of a sync; the kernel reports it only once, so no manifest may follow
+	number int64           // of the newest data file
+	dirty  map[string]bool // data files that are not synced
+	// unsynced is the bytes of all dirty files that wait for the disk. It never exceeds paced.SyncBytes.
+	unsynced int
+	room     func(bytes int64) error           // Options.Room
+	sync     func(path string, flag int) error // It is syncFile, except in tests.
+	failed   error                             // of a sync; the kernel reports it only once, so no manifest may follow
 }
 
 // NewWriter creates a directory if needed, and locks it. Its parent must exist: it may be a disk that is not mounted.
@@ -42,7 +46,7 @@ func NewWriter(dir string) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{dir: dir, lock: lock, dirty: map[string]bool{}}
+	w := &Writer{dir: dir, lock: lock, dirty: map[string]bool{}, sync: syncFile}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, errors.Join(err, w.Close())
@@ -103,7 +107,8 @@ func (w *Writer) extend(file *File, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(data, file.Bytes); err != nil {
+	err = w.writeAt(f, file.Name, data, file.Bytes)
+	if err != nil {
 		_ = f.Truncate(file.Bytes) // only to free the space
 	}
 	if closeErr := f.Close(); closeErr != nil { // a network file system reports lost writes here
@@ -112,9 +117,38 @@ func (w *Writer) extend(file *File, data []byte) error {
 	if err != nil || w.failed != nil {
 		return errors.Join(err, w.failed)
 	}
-	w.dirty[file.Name] = true
 	file.Bytes, file.CRC = file.Bytes+int64(len(data)), record.CRC32C(file.CRC, data)
 	return nil
+}
+
+// writeAt writes to a data file in pieces, with a sync between them. The directory may be on the disk of a node, whose
+// commits wait behind each sync.
+func (w *Writer) writeAt(f *os.File, name string, data []byte, offset int64) error {
+	for len(data) > 0 && w.failed == nil {
+		piece := data[:min(len(data), paced.SyncBytes-w.unsynced)]
+		if _, err := f.WriteAt(piece, offset); err != nil {
+			return err
+		}
+		data = data[len(piece):]
+		offset += int64(len(piece))
+		w.dirty[name] = true
+		w.unsynced += len(piece)
+		if w.unsynced == paced.SyncBytes {
+			w.syncDirty()
+		}
+	}
+	return nil
+}
+
+// syncDirty syncs the data files, and notes an error in failed. A file that was deleted meanwhile needs no sync.
+func (w *Writer) syncDirty() {
+	for name := range w.dirty {
+		if err := w.sync(w.path(name), os.O_WRONLY); w.failed == nil && !errors.Is(err, os.ErrNotExist) {
+			w.failed = err
+		}
+	}
+	clear(w.dirty)
+	w.unsynced = 0
 }
 
 // Snapshot writes a snapshot to a new data file, and to its copy.

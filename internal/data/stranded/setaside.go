@@ -8,6 +8,7 @@ import (
 	"os"
 	"syscall"
 
+	"edged/internal/base/paced"
 	"edged/internal/env"
 	"edged/record"
 	"edged/units"
@@ -104,7 +105,7 @@ func writeBatches(fs vfs.FS, path string, log Log, d Difference) (err error) {
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 
-	out := bufio.NewWriterSize(file, readBytes)
+	out := bufio.NewWriterSize(paced.NewWriter(file), readBytes)
 	err = eachBatch(log, d, func(b record.Batch) error {
 		_, err := out.Write(b)
 		return err
