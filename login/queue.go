@@ -135,7 +135,8 @@ func (s *failureLimiter) bestLocked(l *checkQueue) (best int) {
 // runsCheckLike reports whether a running check has a client's address or name. A wrong password takes its slots only
 // after its check, so two such checks at once would exceed the slots.
 func (l *checkQueue) runsCheckLike(c *caller) bool {
-	return slices.ContainsFunc(l.running, func(other *caller) bool { return other.from == c.from || other.name == c.name })
+	isLike := func(other *caller) bool { return other.from == c.from || other.name == c.name }
+	return slices.ContainsFunc(l.running, isLike)
 }
 
 // end frees the place of an admitted client.

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
-	"strings"
 	"sync/atomic"
 
 	"edged/rights"
@@ -49,22 +48,25 @@ func (d *Desk) isRight(name string, key rights.Key, given digest, password []byt
 	return true
 }
 
-// isCurrent reports whether a user's passwords are checked against a key now.
-func (d *Desk) isCurrent(name string, key rights.Key) bool {
+// holderOf returns the user of a name if that user's passwords are checked against a key now, and otherwise nil.
+func (d *Desk) holderOf(name string, key rights.Key) *rights.User {
 	user := d.policy().User(name)
-	return user != nil && len(user.Keys) > 0 && user.Keys[0].Mark() == key.Mark()
+	if user == nil || len(user.Keys) == 0 || user.Keys[0].Mark() != key.Mark() {
+		return nil
+	}
+	return user
 }
 
-// remember keeps the right password of a user. The limit on users bounds the cache, which takes about 150 bytes for
+// remember keeps the right password of a user. The limit on users bounds the cache, which takes at most 150 bytes for
 // each user.
 func (d *Desk) remember(name string, key rights.Key, password digest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	// A check against a key that has been replaced meanwhile must not displace the password of the new key.
-	if !d.isCurrent(name, key) {
+	user := d.holderOf(name, key)
+	if user == nil { // A check against a key that was replaced meanwhile must not displace the new key's password.
 		return
 	}
-	d.verified[strings.Clone(name)] = remembered{key.Mark(), password} // The name may be a part of a large request.
+	d.verified[user.Name] = remembered{key.Mark(), password} // The policy's copy of the name takes no memory.
 	if policy := d.policy(); len(d.verified) > len(policy.Users) {
 		maps.DeleteFunc(d.verified, func(name string, _ remembered) bool { return policy.User(name) == nil })
 	}

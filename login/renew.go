@@ -23,7 +23,7 @@ import (
 func (d *Desk) renew(ctx context.Context, name string, weak rights.Key, password []byte) (rights.Key, error) {
 	var keys []rights.Key
 	err := d.inRenewalTurn(ctx, func() {
-		if d.isCurrent(name, weak) {
+		if d.holderOf(name, weak) != nil {
 			keys, _ = newKeys(string(password), Origin(weak)) // A password that edged would not set keeps its key.
 		}
 	})

@@ -27,7 +27,8 @@ func newGreeter(t *testing.T) *greeter {
 	g := &greeter{
 		t: t, computes: make(chan struct{}, most), answer: make(chan struct{}), failures: make(chan error, most),
 	}
-	s := New(Config{Logger: slog.New(slog.DiscardHandler), Secure: g.secure, Route: func([4]byte) Handler { return echo }})
+	route := func([4]byte) Handler { return echo }
+	s := New(Config{Logger: slog.New(slog.DiscardHandler), Secure: g.secure, Route: route})
 	s.turns = make(chan struct{}, 1)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -9,18 +9,20 @@ import (
 )
 
 func TestDoctor_namesTheCPUOfAStarvedNode(t *testing.T) {
-	for wait, isStarved := range map[time.Duration]bool{0: false, 9 * time.Millisecond: false, 10 * time.Millisecond: true} {
+	const ms = time.Millisecond
+	for wait, isStarved := range map[time.Duration]bool{0: false, 9 * ms: false, 10 * ms: true} {
 		zero := wire.Node{ID: 1, Name: "zero", Alive: true}
 		other := wire.Node{ID: 2, Name: "other", Alive: true}
 		device := wire.DeviceStatus{
 			MemoryBudget: 64 << 20, CPUWaitMicros: wait.Microseconds(), DiskStalledMs: 4000,
 			RecentSyncs: 50, SyncMedianMicros: 200_000,
 		}
+		pausing := []wire.PeerStatus{{ID: zero.ID, Up: true, PauseMs: 700}}
 		f := judged(wire.Status{MetadataLeader: other.ID},
 			nodeView{node: zero, desc: wire.NodeDescription{Node: zero, Device: device}},
 			nodeView{
 				node:  other,
-				desc:  wire.NodeDescription{Node: other, Peers: []wire.PeerStatus{{ID: zero.ID, Up: true, PauseMs: 700}}},
+				desc:  wire.NodeDescription{Node: other, Peers: pausing},
 				reach: []wire.Reach{{Node: zero.ID, Protocol: "native", Up: true, RTTMicros: 2_000_000}},
 			})
 		var checks []string
