@@ -63,7 +63,7 @@ func (r *reserve) restore() error {
 		return err
 	}
 	if err = f.Preallocate(0, r.size); errors.Is(err, syscall.EOPNOTSUPP) || errors.Is(err, syscall.ENOSYS) {
-		err = fillZeros(paced.NewWriter(f), r.size)
+		err = fillZeros(paced.NewWriter(f, f.Sync), r.size)
 	}
 	if err = join(err, f.Close()); err != nil {
 		_ = r.fs.Remove(r.path) // a part of it is no use

@@ -219,7 +219,7 @@ func (w *watchedFile) copyTo(path string) error {
 	if d.open.beingWritten(w.path) {
 		d.freeze(fmt.Errorf("%s: %w", w.path, errUnlinked))
 	}
-	_, err = io.Copy(paced.NewWriter(to), io.NewSectionReader(w.File, 0, math.MaxInt64))
+	_, err = io.Copy(paced.NewWriter(to, to.Sync), io.NewSectionReader(w.File, 0, math.MaxInt64))
 	return join(err, to.Sync(), to.Close())
 }
 

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 	"unicode/utf8"
 
+	"edged/internal/base/paced"
 	"edged/terminal"
 )
 
@@ -28,7 +30,16 @@ func recordOutput(w io.Writer) io.Writer {
 	if terminal.Shows(w) {
 		return w
 	}
-	return terminal.Raw(w)
+	raw := terminal.Raw(w)
+	if file, isFile := raw.(*os.File); isFile && isRegular(file) { // The file may be on the card of a node.
+		return paced.NewWriter(file, func() error { return paced.WriteOut(file) })
+	}
+	return raw
+}
+
+func isRegular(file *os.File) bool {
+	info, err := file.Stat()
+	return err == nil && info.Mode().IsRegular()
 }
 
 // printable returns a text of a user for a terminal: as it is, or quoted if it has control characters.

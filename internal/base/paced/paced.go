@@ -5,34 +5,32 @@ package paced
 
 import "io"
 
-// SyncBytes is how much may be written between two syncs. A card of class A1 takes a tenth of a second for that.
-const SyncBytes = 1 << 20
+// PieceBytes is how much may wait for the disk. A card of class A1 takes a tenth of a second for that.
+const PieceBytes = 1 << 20
 
-// File is an open file.
-type File interface {
-	io.Writer
-	Sync() error
-}
-
-// Writer syncs its file after each SyncBytes. The file's owner still syncs the rest.
+// Writer waits for the disk after each PieceBytes. The file's owner still syncs the file at its end.
 type Writer struct {
-	file     File
-	unsynced int
+	file      io.Writer
+	awaitDisk func() error
+	// waiting is the bytes since the last call of awaitDisk.
+	waiting int
 }
 
-// NewWriter returns a Writer for a file that has no unsynced bytes.
-func NewWriter(file File) *Writer { return &Writer{file: file} }
+// NewWriter returns a Writer for a file. awaitDisk is the file's Sync, or calls WriteOut.
+func NewWriter(file io.Writer, awaitDisk func() error) *Writer {
+	return &Writer{file: file, awaitDisk: awaitDisk}
+}
 
-// Write returns the first error of a write or a sync.
+// Write returns the first error of a write or of a wait for the disk.
 func (w *Writer) Write(data []byte) (written int, err error) {
 	for written < len(data) {
-		piece := data[written:min(len(data), written+SyncBytes-w.unsynced)]
+		piece := data[written:min(len(data), written+PieceBytes-w.waiting)]
 		n, err := w.file.Write(piece)
 		written += n
-		w.unsynced += n
-		if err == nil && w.unsynced == SyncBytes {
-			w.unsynced = 0
-			err = w.file.Sync()
+		w.waiting += n
+		if err == nil && w.waiting == PieceBytes {
+			w.waiting = 0
+			err = w.awaitDisk()
 		}
 		if err != nil {
 			return written, err

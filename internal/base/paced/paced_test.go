@@ -21,17 +21,17 @@ func (f *file) Sync() error {
 }
 
 func TestWriter_syncsEachMiBHoweverTheWritesAreCut(t *testing.T) {
-	data := make([]byte, 3*SyncBytes+5)
+	data := make([]byte, 3*PieceBytes+5)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // It never fails.
-	for _, size := range []int{1000, SyncBytes, len(data)} {
+	for _, size := range []int{1000, PieceBytes, len(data)} {
 		var f file
-		w := NewWriter(&f)
+		w := NewWriter(&f, f.Sync)
 		for piece := range slices.Chunk(data, size) {
 			if n, err := w.Write(piece); n != len(piece) || err != nil {
 				t.Fatalf("%d of %d bytes: %v", n, len(piece), err)
 			}
 		}
-		if !bytes.Equal(f.Bytes(), data) || !slices.Equal(f.syncedAt, []int{SyncBytes, 2 * SyncBytes, 3 * SyncBytes}) {
+		if !bytes.Equal(f.Bytes(), data) || !slices.Equal(f.syncedAt, []int{PieceBytes, 2 * PieceBytes, 3 * PieceBytes}) {
 			t.Errorf("writes of %d bytes: %d bytes, synced at %v", size, f.Len(), f.syncedAt)
 		}
 	}
@@ -40,7 +40,7 @@ func TestWriter_syncsEachMiBHoweverTheWritesAreCut(t *testing.T) {
 // The kernel reports a failed sync only once, so the owner's last sync would succeed.
 func TestWriter_returnsTheErrorOfASync(t *testing.T) {
 	f := file{syncErr: errors.New("the card has failed")}
-	if n, err := NewWriter(&f).Write(make([]byte, 2*SyncBytes)); n != SyncBytes || !errors.Is(err, f.syncErr) {
+	if n, err := NewWriter(&f, f.Sync).Write(make([]byte, 2*PieceBytes)); n != PieceBytes || !errors.Is(err, f.syncErr) {
 		t.Errorf("%d bytes: %v", n, err)
 	}
 }

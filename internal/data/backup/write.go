@@ -19,13 +19,16 @@ const segmentBytes = 64 << 20
 type Writer struct {
 	dir    string
 	lock   *os.File
-	number int64           // of the newest data file
-	dirty  map[string]bool // data files that are not synced
-	// unsynced is the bytes of all dirty files that wait for the disk. It never exceeds paced.SyncBytes.
-	unsynced int
-	room     func(bytes int64) error           // Options.Room
-	sync     func(path string, flag int) error // It is syncFile, except in tests.
-	failed   error                             // of a sync; the kernel reports it only once, so no manifest may follow
+	number int64                   // of the newest data file
+	dirty  map[string]bool         // data files that are not synced
+	room   func(bytes int64) error // Options.Room
+	failed error                   // of a sync; the kernel reports it only once, so no manifest may follow
+
+	// waiting has the data files with bytes that the disk has not been sent. Those are waitingBytes in all, which never
+	// exceeds paced.PieceBytes.
+	waiting      map[string]bool
+	waitingBytes int
+	writeOut     func(*os.File) error // It is paced.WriteOut, except in tests.
 }
 
 // NewWriter creates a directory if needed, and locks it. Its parent must exist: it may be a disk that is not mounted.
@@ -46,7 +49,7 @@ func NewWriter(dir string) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{dir: dir, lock: lock, dirty: map[string]bool{}, sync: syncFile}
+	w := &Writer{dir: dir, lock: lock, dirty: map[string]bool{}, waiting: map[string]bool{}, writeOut: paced.WriteOut}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, errors.Join(err, w.Close())
@@ -117,38 +120,47 @@ func (w *Writer) extend(file *File, data []byte) error {
 	if err != nil || w.failed != nil {
 		return errors.Join(err, w.failed)
 	}
+	w.dirty[file.Name] = true
 	file.Bytes, file.CRC = file.Bytes+int64(len(data)), record.CRC32C(file.CRC, data)
 	return nil
 }
 
-// writeAt writes to a data file in pieces, with a sync between them. The directory may be on the disk of a node, whose
-// commits wait behind each sync.
+// writeAt writes to a data file in pieces, and waits for the disk between them. The directory may be on the disk of a
+// node, whose commits would wait behind the sync of a whole file.
 func (w *Writer) writeAt(f *os.File, name string, data []byte, offset int64) error {
 	for len(data) > 0 && w.failed == nil {
-		piece := data[:min(len(data), paced.SyncBytes-w.unsynced)]
+		piece := data[:min(len(data), paced.PieceBytes-w.waitingBytes)]
 		if _, err := f.WriteAt(piece, offset); err != nil {
 			return err
 		}
 		data = data[len(piece):]
 		offset += int64(len(piece))
-		w.dirty[name] = true
-		w.unsynced += len(piece)
-		if w.unsynced == paced.SyncBytes {
-			w.syncDirty()
+		w.waiting[name] = true
+		w.waitingBytes += len(piece)
+		if w.waitingBytes == paced.PieceBytes {
+			w.failed = w.awaitDisk()
 		}
 	}
 	return nil
 }
 
-// syncDirty syncs the data files, and notes an error in failed. A file that was deleted meanwhile needs no sync.
-func (w *Writer) syncDirty() {
-	for name := range w.dirty {
-		if err := w.sync(w.path(name), os.O_WRONLY); w.failed == nil && !errors.Is(err, os.ErrNotExist) {
-			w.failed = err
+// awaitDisk sends the waiting bytes to the disk.
+func (w *Writer) awaitDisk() error {
+	for name := range w.waiting {
+		f, err := os.OpenFile(w.path(name), os.O_WRONLY, 0)
+		if errors.Is(err, os.ErrNotExist) { // The run has deleted the file meanwhile.
+			continue
+		}
+		if err == nil {
+			err = errors.Join(w.writeOut(f), f.Close())
+		}
+		if err != nil {
+			return err
 		}
 	}
-	clear(w.dirty)
-	w.unsynced = 0
+	clear(w.waiting)
+	w.waitingBytes = 0
+	return nil
 }
 
 // Snapshot writes a snapshot to a new data file, and to its copy.

@@ -105,7 +105,7 @@ func writeBatches(fs vfs.FS, path string, log Log, d Difference) (err error) {
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 
-	out := bufio.NewWriterSize(paced.NewWriter(file), readBytes)
+	out := bufio.NewWriterSize(paced.NewWriter(file, file.Sync), readBytes)
 	err = eachBatch(log, d, func(b record.Batch) error {
 		_, err := out.Write(b)
 		return err
