@@ -31,7 +31,8 @@ func TestWriter_syncsEachMiBHoweverTheWritesAreCut(t *testing.T) {
 				t.Fatalf("%d of %d bytes: %v", n, len(piece), err)
 			}
 		}
-		if !bytes.Equal(f.Bytes(), data) || !slices.Equal(f.syncedAt, []int{PieceBytes, 2 * PieceBytes, 3 * PieceBytes}) {
+		want := []int{PieceBytes, 2 * PieceBytes, 3 * PieceBytes}
+		if !bytes.Equal(f.Bytes(), data) || !slices.Equal(f.syncedAt, want) {
 			t.Errorf("writes of %d bytes: %d bytes, synced at %v", size, f.Len(), f.syncedAt)
 		}
 	}
@@ -40,7 +41,8 @@ func TestWriter_syncsEachMiBHoweverTheWritesAreCut(t *testing.T) {
 // The kernel reports a failed sync only once, so the owner's last sync would succeed.
 func TestWriter_returnsTheErrorOfASync(t *testing.T) {
 	f := file{syncErr: errors.New("the card has failed")}
-	if n, err := NewWriter(&f, f.Sync).Write(make([]byte, 2*PieceBytes)); n != PieceBytes || !errors.Is(err, f.syncErr) {
+	n, err := NewWriter(&f, f.Sync).Write(make([]byte, 2*PieceBytes))
+	if n != PieceBytes || !errors.Is(err, f.syncErr) {
 		t.Errorf("%d bytes: %v", n, err)
 	}
 }
