@@ -34,7 +34,7 @@
 //	every few seconds   janitor.go, retention.go
 //	other nodes         rpc.go, calls.go, network.go (probes), pauses.go (Wi-Fi)
 //	MQTT in a cluster   mqtt.go (gives mqttFront the cluster), mqtt_outage.go, mqtt_live.go, mqtt_queue.go, devices.go
-//	other protocols     web.go (HTTP), links.go (upstream, MQTT bridges, pairing)
+//	other protocols     web.go (HTTP), links.go (upstream, MQTT bridges, pairing), site_health.go (for a hub)
 //	access              access.go, certs.go, lock.go, recheck.go, known.go and catch_up.go (clients that come too early)
 //	operators           describe.go, events.go, findings.go, http.go, metrics.go, reload.go, watchdog.go
 //	what they are told  health.go, stalls.go, losses.go, audit.go, errors.go, systemd_status.go, reload_preview.go,

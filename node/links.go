@@ -46,7 +46,7 @@ func (n *Node) openBridges() {
 		Peers: peerHandler{n}, Progress: n.progress, Events: n.eventLog(), Log: n.log, Wall: n.opts.Wall, Certs: n.certs(),
 		MQTT: n.mqtt.server, Topic: n.localTopic, Mapped: retentionDeps{n}.Mapped,
 		Propose: n.propose, RequireFeature: n.features.Require, Member: n.notMember, Ready: n.notReady,
-		Failure: n.failure, Stamps: n.stamps, Times: &n.times,
+		Health: n.siteHealth, Failure: n.failure, Stamps: n.stamps, Times: &n.times,
 		Reconcile: n.wake, WakeRetention: n.janitor.wake,
 		Queued: func(ctx context.Context, r queue.Range) (int64, error) {
 			return n.ports.mqttQueues.Load().copies(ctx, r)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"crypto/tls"
+	"edged/internal/base/sitehealth"
 	"edged/internal/progress"
 	"edged/record"
 )
@@ -24,6 +25,8 @@ type Config struct {
 	TLS func() (*tls.Config, error)
 	// TrueTime is called only with Spec.TimeProperty.
 	TrueTime TrueTime
+	// Health is called only with Spec.SiteTopic. Once ctx has ended, it must not wait for other nodes.
+	Health func(ctx context.Context) sitehealth.Health
 	// Since is when the node started. A new bridge sends the records from then on, and the older retained values.
 	Since time.Time
 	// MaxPacket is the largest packet that comes in, in bytes. A larger message is dropped, and an event says so.

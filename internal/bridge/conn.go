@@ -175,7 +175,23 @@ func connect(ctx context.Context, cfg Config, addr string, try attempt) (*conn, 
 		c.close()
 		return nil, err
 	}
+	if c.keepalive <= longestWithoutProbes {
+		stopTCPProbes(raw)
+	}
 	return c, nil
+}
+
+// longestWithoutProbes is the longest keepalive whose pings keep a NAT open. They also notice a dead link, so Go's
+// probes would only wake a modem every 15 s.
+const longestWithoutProbes = 2 * time.Minute
+
+func stopTCPProbes(nc net.Conn) {
+	if tunnel, isTLS := nc.(*tls.Conn); isTLS { // It leads to a proxy.
+		nc = tunnel.NetConn()
+	}
+	if tcp, isTCP := nc.(*net.TCPConn); isTCP {
+		_ = tcp.SetKeepAlive(false) // It fails only after a close.
+	}
 }
 
 func tlsError(addr string, err error) error {
@@ -207,7 +223,7 @@ func (c *conn) signIn(spec Spec, addr, password string, try attempt) error {
 	}
 	if spec.StateTopic != "" {
 		retain := !try.plainWill && takesRetain(spec, spec.StateTopic)
-		hello.Will = &mqtt.Packet{Topic: spec.StateTopic, Payload: []byte("0"), QoS: 1, Retain: retain}
+		hello.Will = &mqtt.Packet{Topic: spec.StateTopic, Payload: spec.statePayload(false), QoS: 1, Retain: retain}
 	}
 	var p *mqtt.Packet
 	err := c.write(spec.Protocol, &mqtt.Packet{Kind: mqtt.CONNECT, Connect: hello})

@@ -39,6 +39,7 @@
 //	backlog.go     leaves waiting messages in the log
 //	inbox.go       takes incoming messages
 //	checkpoint.go  notes what is done
+//	health.go      tells a hub how the site is
 //
 // run.go and local.go carry out its effects.
 package bridge

@@ -41,6 +41,7 @@ type link struct {
 	answers     int                     // PUBACKs, up to maxFlight
 	pongs       int                     // PINGRESPs
 	declined    *item                   // the message that the last answer has refused, or nil
+	health      sentHealth
 
 	phase      phase
 	phaseSince time.Time

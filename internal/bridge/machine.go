@@ -25,6 +25,7 @@ type machine struct {
 	checkpoints
 	link *link // nil without a connection
 
+	health     siteHealth
 	stats      Stats
 	again      bool      // advance has changed something that may allow another step
 	endedAt    time.Time // of the last connection, or when the machine was made
@@ -51,6 +52,9 @@ func (m *machine) advance() effects {
 	m.wake = time.Time{}
 	if m.link != nil {
 		m.watchLink()
+	}
+	if m.link != nil {
+		m.repeatHealth()
 	}
 	m.storeNext()
 	for m.again = true; m.again; {
@@ -86,7 +90,7 @@ func (m *machine) connected(t terms) {
 		twoWayOwed: m.spec.sendsValues() && len(m.spec.In) > 0,
 	}
 	m.echoes.renew(m.endedAt, m.now)
-	m.announce("1")
+	m.announce(true)
 	m.passOwed = m.spec.sendsValues()
 	hasLostSession := !t.session && m.own.Connected && !m.spec.CleanSession
 	if !t.session {
@@ -119,11 +123,11 @@ func (m *machine) probed(err error) {
 }
 
 // announce publishes the state of the bridge.
-func (m *machine) announce(state string) {
-	if m.spec.StateTopic != "" {
-		m.expectEcho(m.spec.StateTopic, []byte(state))
-		m.link.send(&mqtt.Packet{Kind: mqtt.PUBLISH, Topic: m.spec.StateTopic, Payload: []byte(state),
-			Retain: m.link.mayRetain(m.spec.StateTopic)})
+func (m *machine) announce(isOnline bool) {
+	if topic := m.spec.StateTopic; topic != "" {
+		state := m.spec.statePayload(isOnline)
+		m.expectEcho(topic, state)
+		m.link.send(&mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: state, Retain: m.link.mayRetain(topic)})
 	}
 }
 
@@ -202,7 +206,7 @@ func (m *machine) hangUp() {
 
 // leave ends the connection in order.
 func (m *machine) leave() {
-	m.announce("0")
+	m.announce(false)
 	m.link.send(&mqtt.Packet{Kind: mqtt.DISCONNECT})
 	m.hangUp()
 }

@@ -66,10 +66,16 @@ func (b *Bridge) Run(ctx context.Context) error {
 		r.m.listed = math.MaxInt // No pass begins before the sources are known.
 		r.wg.Go(func() { r.followSources(own.Since) })
 	}
+	if b.cfg.Spec.isSite() {
+		r.m.lookedAtSite(b.cfg.Health(r.ctx)) // A hub that gets "online" without a health takes the site for silent.
+		r.wg.Go(r.followHealth)
+	}
 	broken := r.loop()
 	deposed := errors.Is(context.Cause(r.ctx), ErrDeposed)
 	if deposed { // its state is not this node's to announce
 		r.m.spec.StateTopic = ""
+	} else if b.cfg.Spec.isSite() {
+		r.tellLastFailure(r.ctx)
 	}
 	fx, last := r.m.stop()
 	r.transmit(fx)

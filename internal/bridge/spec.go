@@ -61,6 +61,9 @@ type Spec struct {
 	TryPrivate bool
 	// StateTopic gets a retained "1" on the remote broker at each connection, and "0" as the will. Empty: none.
 	StateTopic string
+	// SiteTopic is the remote topic below which the bridge reports the health of its site. StateTopic then lies below
+	// it, and gets "online" and "offline". Empty: none.
+	SiteTopic string
 	// TimeProperty names the user property that says when this cluster received an outgoing message. Empty: none.
 	TimeProperty string
 
@@ -76,7 +79,8 @@ func (s *Spec) remoteTopic(msg *Message) (string, bool) {
 	if msg.Bridged && (!s.Relay || !msg.ByOther) {
 		return "", false
 	}
-	return s.Out.ToRemote(msg.Topic)
+	remote, goesOut := s.Out.ToRemote(msg.Topic)
+	return remote, goesOut && !s.speaksForSite(remote)
 }
 
 // TwoWayAdvice returns a warning if the bridge can undo a retained change of the remote broker, and otherwise "".

@@ -20,7 +20,8 @@ type Entry struct {
 
 // options are the names that an Entry may have, in the order in which they are printed.
 var options = strings.Fields(`address protocol client-id user password-file tls ca cert key alpn proxy keepalive
-	clean-session try-private retain skip-old-retained relay state-topic time-property rate hours every limits out in`)
+	clean-session try-private retain skip-old-retained relay state-topic site-topic time-property rate hours every
+	limits out in`)
 
 // listOptions may have several values.
 var listOptions = []string{"address", "hours", "out", "in"}

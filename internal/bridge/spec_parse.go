@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"edged/internal/base/proxy"
+	"edged/internal/base/sitehealth"
 	"edged/internal/base/typo"
 	"edged/transport/mqtt"
 	"edged/units"
@@ -58,7 +59,7 @@ func (e Entry) Spec() (Spec, error) {
 		StateTopic: e.text("state-topic"), Proxy: e.text("proxy"), Limits: strings.ToLower(e.text("limits")),
 	}
 	steps := []func(Entry) error{
-		s.takeAddresses, s.takeSession, s.takeTimeProperty, s.takeSchedule, s.takeRules, s.checkLimits,
+		s.takeAddresses, s.takeSession, s.takeTimeProperty, s.takeSchedule, s.takeSiteTopic, s.takeRules, s.checkLimits,
 	}
 	for _, step := range steps {
 		if err := step(e); err != nil {
@@ -174,6 +175,26 @@ func (s *Spec) takeTimeProperty(e Entry) error {
 	}
 	if !mqtt.ValidText(s.TimeProperty) || len(s.TimeProperty) > maxTimePropertyBytes {
 		return fmt.Errorf(`time-property must be a name of at most %d bytes, such as "received"`, maxTimePropertyBytes)
+	}
+	return nil
+}
+
+func (s *Spec) takeSiteTopic(e Entry) error {
+	site := e.text("site-topic")
+	switch {
+	case site == "":
+		return nil
+	case s.StateTopic != "":
+		return errors.New("site-topic includes a state topic, and a connection has only one will; remove state-topic")
+	case s.Every > 0 || len(s.Hours) > 0:
+		return errors.New("site-topic needs a bridge that stays connected; remove every and hours")
+	case strings.HasSuffix(site, "/"):
+		return fmt.Errorf("site-topic is %.80q; remove the last slash", site)
+	}
+	s.SiteTopic = site
+	s.StateTopic = site + sitehealth.StateSuffix
+	if err := mqtt.CheckTopic(s.healthTopic()); err != nil {
+		return fmt.Errorf("site-topic is %.80q: %w", site, err)
 	}
 	return nil
 }

@@ -97,12 +97,14 @@ more than this table.
 Doctor also runs checks that are not listed here. For example, doctor checks the machine that it runs on, and looks for
 settings that differ between the nodes.
 
-| code | meaning | what to do |
-|---|---|---|
+A finding that *fails a site* makes that site [unwell at its hub](sites.md).
+
+| code | meaning | what to do | fails a site |
+|---|---|---|---|
 `
 
-// definition matches the constant of a code, with the comment that gives its meaning.
-var definition = regexp.MustCompile(`(?m)^\t\w+ +(?:finding\.)?Code = "(\w+)"(?: +// (.+))?$`)
+// constant matches the constant of a code, with the comment that gives its meaning.
+var constant = regexp.MustCompile(`(?m)^\t\w+ +(?:finding\.)?Code = "(\w+)"(?: +// (.+))?$`)
 
 func TestManual(t *testing.T) {
 	var rows []string
@@ -111,12 +113,16 @@ func TestManual(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, match := range definition.FindAllStringSubmatch(string(source), -1) {
+		for _, match := range constant.FindAllStringSubmatch(string(source), -1) {
 			code, meaning := Code(match[1]), match[2]
 			if meaning == "" || remedies[code] == "" {
 				t.Errorf("the code %s lacks its meaning or its remedy", code)
 			}
-			rows = append(rows, fmt.Sprintf("| `%s` | %s | %s |\n", code, meaning, remedies[code]))
+			if file == "codes.go" && code.Words() == "" {
+				t.Errorf("the code %s lacks its definition", code)
+			}
+			fails := map[bool]string{true: "yes "}[code.FailsSite()]
+			rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s|\n", code, meaning, remedies[code], fails))
 		}
 	}
 	if len(rows) != len(remedies) {

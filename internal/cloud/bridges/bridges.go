@@ -22,6 +22,7 @@ import (
 	"edged/internal/access/certs"
 	"edged/internal/base/finding"
 	"edged/internal/base/proxy"
+	"edged/internal/base/sitehealth"
 	"edged/internal/bridge"
 	"edged/internal/cloud/uplink"
 	"edged/internal/events"
@@ -67,6 +68,8 @@ type Config struct {
 
 	// MQTT returns the node's server, which is made after the Manager.
 	MQTT func() *mqtt.Server
+	// Health describes the site; see bridge.Config.Health. It names only the devices whose topics are sent.
+	Health func(ctx context.Context, isSent func(topic string) bool) sitehealth.Health
 	// Topic looks up a log topic in metadata that has caught up.
 	Topic func(name string) (id string, partitions int32, err error)
 	// Queued counts the records of a range that are kept in the queue.
@@ -151,6 +154,9 @@ func (m *Manager) Use(specs []bridge.Spec) {
 		if len(spec.AtMostOnce) > 0 { // The same holds for rules with QoS 0.
 			b.setup.Sum = record.CRC32C(b.setup.Sum, fmt.Append(nil, spec.AtMostOnce))
 		}
+		if spec.SiteTopic != "" { // A holder without the option would let the site fall silent at its hub.
+			b.setup.Sum = record.CRC32C(b.setup.Sum, []byte(spec.SiteTopic))
+		}
 		for _, gap := range b.gaps {
 			m.Events.Warn(board.EventUpstream, "bridge "+spec.Name+": "+gap)
 		}
@@ -206,8 +212,13 @@ func (m *Manager) engineConfig(b *localBridge) bridge.Config {
 		spec.ClientID = fmt.Sprintf("edged-%x-%s", id[:6], spec.Name)
 	}
 	via, _ := proxy.Parse(spec.Proxy) // the settings were checked
+	isSent := func(topic string) bool {
+		_, goesOut := spec.Out.ToRemote(topic)
+		return goesOut
+	}
 	return bridge.Config{
-		Spec: spec, Since: b.since, MaxPacket: m.MQTT().LargestPacket(), Progress: m.Progress, TrueTime: m.trueTime,
+		Health: func(ctx context.Context) sitehealth.Health { return m.Health(ctx, isSent) },
+		Spec:   spec, Since: b.since, MaxPacket: m.MQTT().LargestPacket(), Progress: m.Progress, TrueTime: m.trueTime,
 		Site: site{
 			BridgeEnd: mqtt.BridgeEnd{Server: m.MQTT(), Name: spec.Name, Out: spec.Out},
 			m:         m, topics: b.setup.Topics, sendsTimes: spec.TimeProperty != "",
@@ -420,7 +431,7 @@ func (m *Manager) differences(p *metadata.Picture) (out []finding.Finding) {
 }
 
 // makeSettingsEqual is the next step for a bridge whose settings differ between nodes.
-const makeSettingsEqual = "make address, client-id, in, out, retain, clean-session and mqtt-map equal"
+const makeSettingsEqual = "make address, client-id, in, out, retain, clean-session, site-topic and mqtt-map equal"
 
 // unreached has each bridge of this node that has never connected, until its stall says the same. A
 // wrong address should not look well for as long as a short outage does.

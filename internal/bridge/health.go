@@ -1,0 +1,117 @@
+package bridge
+
+import (
+	"context"
+	"time"
+
+	"edged/internal/base/sitehealth"
+	"edged/internal/progress"
+	"edged/transport/mqtt"
+)
+
+// The health of a site goes straight to the connection, as its state does. A full disk could not store the message,
+// and it must not wait behind a backlog. Each connection sends it again, so QoS 0 loses nothing.
+//
+// Invariant: a health is sent only while it is fresh. So a site that can no longer look at itself falls silent, and
+// does not repeat that it is well.
+
+const (
+	// healthLookEvery leaves a look 10 s, if a change is to reach the hub within 30 s.
+	healthLookEvery = 20 * time.Second
+	healthFreshFor  = time.Minute
+)
+
+// siteHealth is the result of the last look at the site.
+type siteHealth struct {
+	sitehealth.Health
+	at time.Time // zero before the first look
+}
+
+// sentHealth is what a connection has last told its hub.
+type sentHealth struct {
+	sitehealth.Health
+	at time.Time // zero before the first message
+}
+
+// followHealth looks at the site until the run ends.
+func (r *runner) followHealth() {
+	for progress.Sleep(r.ctx, healthLookEvery) {
+		h := r.cfg.Health(r.ctx)
+		if r.ctx.Err() == nil { // Otherwise the look has not asked the other nodes.
+			post(r.ctx, r.results, func() { r.m.lookedAtSite(h) })
+		}
+	}
+}
+
+// tellLastFailure tells the hub why a run ends. A failed card would otherwise look like a failed link.
+func (r *runner) tellLastFailure(ended context.Context) {
+	if r.m.link == nil {
+		return
+	}
+	if h := r.cfg.Health(ended); len(h.Failures) > 0 {
+		r.m.lookedAtSite(h)
+	}
+}
+
+// lookedAtSite reports the health of the site.
+func (m *machine) lookedAtSite(h sitehealth.Health) {
+	m.health = siteHealth{Health: h, at: m.now}
+	if m.link != nil && m.healthNow().IsNewsAfter(m.link.health.Health) {
+		m.sendHealth()
+	}
+}
+
+// repeatHealth sends the first health of a connection, and the regular messages.
+func (m *machine) repeatHealth() {
+	isFresh := m.now.Sub(m.health.at) < healthFreshFor
+	if isFresh && m.due(m.link.health.at.Add(sitehealth.Every)) {
+		m.sendHealth()
+	}
+}
+
+func (m *machine) sendHealth() {
+	l := m.link
+	l.health = sentHealth{Health: m.healthNow(), at: m.now}
+	m.due(m.now.Add(sitehealth.Every))
+	topic := m.spec.healthTopic()
+	payload := l.health.Encode()
+	m.expectEcho(topic, payload)
+	l.send(&mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: payload, Retain: l.mayRetain(topic)})
+}
+
+// healthNow returns the last look with the present backlog. A parked topic is no backlog: it may wait for ever, and
+// the hub would never judge the site's other devices. A retained value is as old as its last change.
+func (m *machine) healthNow() sitehealth.Health {
+	oldest := m.now.UnixMilli()
+	for _, it := range m.queue {
+		if it.isOpen() && !it.isValue() && m.parked[it.remote] == nil && it.Time > 0 {
+			oldest = min(oldest, it.Time)
+		}
+	}
+	h := m.health.Health
+	h.NoteBacklog(m.now.Sub(time.UnixMilli(oldest)))
+	return h
+}
+
+// isSite reports whether the bridge tells a hub the health of its site.
+func (s *Spec) isSite() bool { return s.SiteTopic != "" }
+
+func (s *Spec) healthTopic() string { return s.SiteTopic + sitehealth.HealthSuffix }
+
+// speaksForSite reports whether a remote topic is for the site's own messages. No device may write those.
+func (s *Spec) speaksForSite(remote string) bool {
+	return s.isSite() && (remote == s.StateTopic || remote == s.healthTopic())
+}
+
+// statePayload returns what StateTopic gets.
+func (s *Spec) statePayload(isOnline bool) []byte {
+	switch {
+	case s.isSite() && isOnline:
+		return []byte("online")
+	case s.isSite():
+		return []byte("offline")
+	case isOnline:
+		return []byte("1")
+	}
+	return []byte("0")
+}
