@@ -248,7 +248,7 @@ func (a *appender) fill(
 		case a.refuseAfterHang(p):
 		case len(batch) > 0 && eraOf(p) != eraOf(batch[0]): // A correction applies to whole batches.
 			return batch, b.Build(), waiting
-		case b.Append(p.Time, p.Key, p.Payload, p.Headers()):
+		case p.AppendTo(b):
 			batch = append(batch, p)
 		case len(batch) == 0:
 			return waiting[:1], p.Batch(record.NoProducerID), waiting[1:]

@@ -92,6 +92,7 @@ func (c *conn) publish(packet *mqtt.Packet) error {
 		return nil
 	}
 	p := srv.stamped(packet, c.s.ID)
+	takeSenderTime(p, c.identity.via.TimeProperty)
 	p.Writer, p.Refusable = &c.publisher, c.s.Version == mqtt.V5 && p.QoS > 0
 	done, err := c.prepare(p)
 	if done {

@@ -28,6 +28,8 @@ type Listener struct {
 	Rules string
 	// ClientID is the option client-id. With "user", each client's id is replaced by its user name.
 	ClientID string
+	// TimeProperty is the option time-property: the user property that dates a QoS 1 message. It is empty for none.
+	TimeProperty string
 }
 
 // defaultListener is the listener of Handle and Handler.

@@ -32,6 +32,7 @@ type mqttListener struct {
 func (l mqttListener) signIn() *mqtt.Listener {
 	return &mqtt.Listener{
 		Caller: l.Caller, Anonymous: l.Anonymous, ClientCert: l.ClientCert, Rules: l.Rules, ClientID: l.ClientID,
+		TimeProperty: l.TimeProperty,
 	}
 }
 

@@ -58,6 +58,8 @@ type Spec struct {
 	Anonymous  string // empty: any client connects until there are users, and then none that has not signed in
 	Rules      string // the rule set that holds here, beside the rules for all listeners; empty: none
 	ClientID   string // ClientIDUser; empty: each client chooses its id
+	// TimeProperty names the user property that gives a message's record its timestamp. Empty: none.
+	TimeProperty string
 }
 
 // option is one NAME=VALUE of a Spec.
@@ -75,6 +77,7 @@ func (s *Spec) options() []option {
 		{"client-cert", &s.ClientCert, []string{CertNo, CertRequired, CertUser}},
 		{"anonymous", &s.Anonymous, []string{AnonymousNo, AnonymousYes, AnonymousAll, AnonymousNamed}},
 		{"rules", &s.Rules, nil}, {"client-id", &s.ClientID, []string{ClientIDUser}},
+		{"time-property", &s.TimeProperty, nil},
 	}
 }
 

@@ -93,7 +93,7 @@ type Config struct {
 	MQTTAddr string `toml:"mqtt-addr" value:"HOST:PORT" usage:"address for MQTT clients (TCP); off disables MQTT"`
 	// MQTTListeners are further listeners for MQTT clients, each an address and options. A reload reads their
 	// certificates again.
-	MQTTListeners []string `toml:"mqtt-listener" value:"'HOST:PORT OPTION...'" usage:"another MQTT listener, with the options tls=off|optional|required, cert=FILE, key=FILE, ca=FILE, crl=FILE, tls-version=1.2|1.3, client-cert=no|required|user, anonymous=no|yes|all|named, rules=NAME and client-id=user; may be repeated"`
+	MQTTListeners []string `toml:"mqtt-listener" value:"'HOST:PORT OPTION...'" usage:"another MQTT listener, with the options tls=off|optional|required, cert=FILE, key=FILE, ca=FILE, crl=FILE, tls-version=1.2|1.3, client-cert=no|required|user, anonymous=no|yes|all|named, rules=NAME, client-id=user and time-property=NAME; may be repeated"` //nolint:lll // a tag cannot be wrapped
 	// MQTTMap says which log topic takes the messages of which MQTT topics.
 	MQTTMap []string `toml:"mqtt-map" value:"FILTER=TOPIC" usage:"store the MQTT messages that match FILTER in the log topic TOPIC, such as plant/+/alarm=alarms; FILTER=(none) delivers QoS 0 messages without storing them; may be repeated, and the first match wins; other messages go to the log topic mqtt"`
 	// MQTTMaxRetained and MQTTMaxRetainedBytes bound the retained messages that this node takes. 0 or empty is the default.

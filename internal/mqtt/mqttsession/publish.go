@@ -64,6 +64,10 @@ type Publish struct {
 	BootedAt   int64
 	// releasedEarly is true if the client's PUBREL came before the PUBREC was sent.
 	releasedEarly bool
+
+	// SenderTime, unless it is 0, is the timestamp of the record. Expiry and the order of retained values still go by
+	// Time, or a message of a backlog would expire before its delivery.
+	SenderTime int64
 }
 
 // Publisher is the source of publishes, as the appender knows it.
@@ -97,6 +101,14 @@ func (p *Publish) Batch(producer int64) record.Batch {
 		b.SetProducer(producer, epoch, sequence)
 	}
 	// The record always fits, because every packet is smaller than record.MaxDecompressed.
-	b.Append(p.Time, p.Key, p.Payload, p.Headers())
+	p.AppendTo(b)
 	return b.Build()
+}
+
+// AppendTo adds the message's record to a batch, and reports whether the record fits.
+func (p *Publish) AppendTo(b *record.Builder) bool {
+	if p.SenderTime != 0 {
+		return b.Append(p.SenderTime, p.Key, p.Payload, p.HeadersWithArrival())
+	}
+	return b.Append(p.Time, p.Key, p.Payload, p.Headers())
 }

@@ -1,0 +1,31 @@
+// Package arrival notes when an MQTT message has arrived, if its record has the time of its sender as its timestamp.
+// The note is a word in the record's header "mqtt". Release 0.11 ignores that word, and takes the timestamp for the
+// arrival.
+package arrival
+
+import (
+	"bytes"
+	"strconv"
+)
+
+const word = " arrived="
+
+// clientWord begins the last part of the header, which is a text of the client.
+const clientWord = " client="
+
+// Append adds the word for a time in ms since 1970. It must come before the client's id.
+func Append(origin []byte, ms int64) []byte {
+	return strconv.AppendInt(append(origin, word...), ms, 10)
+}
+
+// In returns the time of arrival in a header, and whether the header has one.
+func In(origin []byte) (ms int64, isNoted bool) {
+	words, _, _ := bytes.Cut(origin, []byte(clientWord))
+	_, rest, isNoted := bytes.Cut(words, []byte(word))
+	if !isNoted {
+		return 0, false
+	}
+	digits, _, _ := bytes.Cut(rest, []byte(" "))
+	ms, err := strconv.ParseInt(string(digits), 10, 64)
+	return ms, err == nil && ms > 0
+}
