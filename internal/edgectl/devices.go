@@ -20,6 +20,7 @@ import (
 const (
 	devicesHelp = `STATE is "watched" or "unwatched" while a device sends. Only a watched device can be
 "dead", which raises the alarm. "late" is a guess, and "old" values may no longer be true.
+Another edged that reports its health is a site, and is "unwell" in place of "dead".
 "edgectl devices describe" says how a device is watched, or why it is not.`
 	devicesBehind  = "the node has not read all messages yet, so more devices may be dead"
 	devicesLeftOut = "some devices or their names are left out: " +
@@ -128,7 +129,7 @@ func devicesList(c *cli.Context) error {
 func deviceState(d devices.Device) string {
 	switch {
 	case d.Dead:
-		return "dead"
+		return d.Alarm()
 	case d.Late:
 		return "late"
 	case d.Old:
@@ -296,13 +297,20 @@ func deadDevices(ctx context.Context, cl client.Admin) devices.Listing {
 	return l
 }
 
+// alarmRows names the first of the devices that have raised the alarm, and counts the others.
+func alarmRows(t *table, label string, dead []devices.Device, omitted int) {
+	for _, d := range dead[:min(len(dead), shownDead)] {
+		t.row(label, printable(fmt.Sprintf("%s: %s; last seen %s", d.Name, d.Why, seenText(d))))
+	}
+	if more := len(dead) + omitted - shownDead; more > 0 {
+		t.row(label+"s", fmt.Sprintf("%d more; see: edgectl devices", more))
+	}
+}
+
 func deadDeviceRows(t *table, l devices.Listing) {
-	for _, d := range l.Devices[:min(len(l.Devices), shownDead)] {
-		t.row("dead device", printable(fmt.Sprintf("%s: %s; last seen %s", d.Name, d.Why, seenText(d))))
-	}
-	if more := len(l.Devices) + int(l.Omitted) - shownDead; more > 0 {
-		t.row("dead devices", fmt.Sprintf("%d more; see: edgectl devices", more))
-	}
+	sites, others := devices.SitesAndOthers(l.Devices)
+	alarmRows(t, "unwell site", sites, 0)
+	alarmRows(t, "dead device", others, int(l.Omitted))
 	if l.Truncated {
 		t.row("dead devices", "the alarm has no room for further devices; see: edgectl devices")
 	}

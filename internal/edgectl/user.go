@@ -141,7 +141,7 @@ func userAdd(c *cli.Context) error {
 		if c.Bool("json") {
 			return printJSON(c.App.Writer, added)
 		}
-		return printLines(c.App.Writer, added.lines())
+		return printLines(c.App.Writer, added.lines(all.Rules))
 	})
 }
 
@@ -152,11 +152,14 @@ func passwordOfNewUser(c *cli.Context, name string) (string, error) {
 	return newPassword(c, name)
 }
 
-// lines says what the user may do.
-func (u userAdded) lines() (lines []string) {
+// lines says what the user may do. earlier are the rules that the cluster had before.
+func (u userAdded) lines(earlier []wire.Rule) (lines []string) {
+	allowsUser := func(r wire.Rule) bool { return r.Access == wire.Allow && (r.User == "*" || r.User == u.Name) }
 	switch {
 	case u.Admin:
 		lines = append(lines, fmt.Sprintf("user %s may do everything", u.Name))
+	case len(u.Rules) == 0 && slices.ContainsFunc(earlier, allowsUser):
+		lines = append(lines, fmt.Sprintf("user %s may do what earlier rules allow; see: edgectl acl list", u.Name))
 	case len(u.Rules) == 0:
 		lines = append(lines, fmt.Sprintf("user %s may do nothing yet; next: edgectl acl allow %[1]s read TOPIC, "+
 			"or for a sensor: edgectl acl allow %[1]s write mqtt:TOPIC", u.Name))

@@ -37,9 +37,10 @@ function foldsOf(devices) {
 }
 
 function placeOf(d) {
-  if (d.dead) return "dead";
+  if (d.dead) return d.site ? "unwell" : "dead";
   if (d.choices.hidden) return "hidden";
   if (d.choices.pinned) return "pinned";
+  if (d.site) return "sites";
   return d.late ? "late" : "rest";
 }
 
@@ -47,14 +48,18 @@ function placeOf(d) {
 // A search folds nothing, and also shows hidden devices.
 function arrange(devices, isSearch) {
   const places = groupBy([...devices].sort((a, b) => order(a.name, b.name)), placeOf);
-  const [dead, pinned, late, rest, hidden] =
-    ["dead", "pinned", "late", "rest", "hidden"].map(place => places.get(place) ?? []);
-  const deadShown = isSearch ? dead.length : mostDead;
+  const [unwell, dead, pinned, sites, late, rest, hidden] =
+    ["unwell", "dead", "pinned", "sites", "late", "rest", "hidden"].map(place => places.get(place) ?? []);
+  const deadShown = isSearch ? Infinity : mostDead, foldsSites = !isSearch && sites.length > mostUnfolded;
+  sites.sort((a, b) => b.late - a.late);
   const foldsLate = !isSearch && late.length > mostLate, foldsRest = !isSearch && rest.length > mostUnfolded;
   return [
+    {id: "unwell", devices: unwell.slice(0, deadShown)},
+    {id: "more-unwell", title: "Also unwell", devices: unwell.slice(deadShown)},
     {id: "dead", devices: dead.slice(0, deadShown)},
     {id: "more-dead", title: "Also dead", devices: dead.slice(deadShown)},
     {id: "pinned", devices: pinned},
+    {id: "sites", title: foldsSites ? "Sites" : undefined, devices: sites},
     {id: "late", title: foldsLate ? "Late" : undefined, devices: late},
     ...(foldsRest ? foldsOf(rest) : [{id: "rest", devices: rest}]),
     {id: "hidden", title: isSearch ? undefined : "Hidden", devices: hidden},
@@ -145,7 +150,7 @@ function hint(d, title) {
 function item(d, ...parts) {
   const li = make("li", undefined, d.dead ? "dead" : d.old ? "old" : ""), title = make("h3"), actions = make("div");
   const key = d.values?.[0]?.key ?? d.keys[0];
-  const state = d.dead ? "dead" : d.late ? "late" : "";
+  const state = d.dead ? (d.site ? "unwell" : "dead") : d.late ? "late" : "";
   li.dataset.id = idOf(d);
   title.append(keyLink(d, key, make("bdi", d.name)), " ", make("span", state, "badge"));
   actions.append(...watchButton(d));

@@ -38,7 +38,7 @@ export function showDevice(d) {
 }
 
 function cause(d) {
-  const state = d.dead ? "this device is dead: " : d.late ? "this device is late: " : "";
+  const state = d.site ? "" : d.dead ? "this device is dead: " : d.late ? "this device is late: " : "";
   return sentence(state + d.why) + " Last seen " + lastSeen(d) + ".";
 }
 

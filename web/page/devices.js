@@ -79,7 +79,7 @@ export function inUnits(ms) {
 
 // watchButton returns the offer to watch a late device, or nothing. watch accepts the offer.
 export function watchButton(d) {
-  if (!d.late || !listing.may_change) return [];
+  if (!d.late || d.site || !listing.may_change) return [];
   const {amount, unit} = inUnits(d.suggested_ms), every = amount === 1 ? unit : `${amount} ${unit}s`;
   const value = d.values?.find(v => isSameValue(v, d.suggested_value));
   return [make("button", `Watch: alarm unless it reports ${value ? value.name + " " : ""}every ${every}`, "watch")];

@@ -19,6 +19,9 @@ type alarm struct {
 type deadDevice struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
+	// Site is true for a site that is unwell. Only a site has Why.
+	Site bool   `json:"site,omitempty"`
+	Why  string `json:"why,omitempty"`
 }
 
 // SystemTopics passes the MQTT topics below $SYS/broker/ to add. It does not wait.
@@ -38,7 +41,11 @@ func (w *Watcher) SystemTopics(mayRead func(topic string) bool, add func(topic, 
 	}
 	for _, d := range dead.Devices {
 		a.Names = append(a.Names, d.Name)
-		a.Devices = append(a.Devices, deadDevice{ID: d.ID, Name: d.Name})
+		named := deadDevice{ID: d.ID, Name: d.Name, Site: d.Site}
+		if d.Site {
+			named.Why = d.Why
+		}
+		a.Devices = append(a.Devices, named)
 	}
 	text, _ := json.Marshal(a) // Strings and numbers cannot fail.
 	add("devices/dead", string(text))

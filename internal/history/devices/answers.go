@@ -16,12 +16,13 @@ import (
 	"edged/transport/wire"
 )
 
-// sorted collects devices, and lists the dead first, then the pinned, then the late, and each kind by name.
+// sorted collects devices, and lists the dead first, then the pinned, then the late. Within each kind the sites come
+// first, and then all go by name.
 type sorted map[string]Device
 
 func (s sorted) add(d Device) {
 	firstIf := func(is bool) string { return strconv.FormatBool(!is) }
-	order := []string{firstIf(d.Dead), firstIf(d.Choices.Pinned), firstIf(d.Late)}
+	order := []string{firstIf(d.Dead), firstIf(d.Choices.Pinned), firstIf(d.Late), firstIf(d.Site)}
 	order = append(order, strings.ToLower(d.Name), d.ID, d.Topic)
 	s[strings.Join(order, "\x00")] = d
 }
@@ -36,6 +37,11 @@ func (s sorted) list() []Device {
 
 // Dead returns the devices that are reported as dead, under the owner's present choices. It does not wait.
 func (w *Watcher) Dead() []Device { return w.reported(readsAll).Devices }
+
+// DeadAmong is Dead for a reader of some MQTT topics.
+func (w *Watcher) DeadAmong(mayRead func(topic string) bool) []Device {
+	return w.reported(func(_, key string) bool { return mayRead(key) }).Devices
+}
 
 // reported lists what a reader sees of the devices that are reported as dead. It does not wait.
 func (w *Watcher) reported(mayRead reader) Listing {
@@ -273,7 +279,9 @@ func (w *Watcher) markForgotten(id string) (formerIDs []string, err error) {
 			refusal = errBehind
 		}
 		m := all[topic]
+		isSite := m[id].Site
 		if g := t.judge(m)[id]; g != nil {
+			isSite = g.Site
 			formerIDs = slices.Concat(formerIDs, g.FormerIDs, g.PartIDs.all())
 		} else if t.Unheard[id] == 0 && m[id].Forgotten == nil && !t.hasStreamOf(t.bundlesByID(m)[id]) {
 			continue
@@ -281,7 +289,7 @@ func (w *Watcher) markForgotten(id string) (formerIDs []string, err error) {
 		if t.completeAt == 0 {
 			return nil, errBehind
 		}
-		if !m.set(id, mark{Forgotten: slices.Clone(t.Next)}, t.completeAt) {
+		if !m.set(id, mark{Forgotten: slices.Clone(t.Next), Site: isSite}, t.completeAt) {
 			return nil, fmt.Errorf("%w: the alarm names %d devices already; forget one of those first, "+
 				"as listed by: edgectl status", record.ErrLimit, maxMarks)
 		}

@@ -34,7 +34,7 @@ func (s *site) announceAs(own, payload string) *site {
 	mayWrite := func(filter string) bool { return mqtt.Match(own, filter) }
 	reach := discovery.ReachOf(topic, []byte(payload), own, mayWrite)
 	r := record.Record{Key: []byte(topic), Value: []byte(payload), Timestamp: s.now, Offset: s.Next[0]}
-	s.add(0, &r, []byte(reach), s.now)
+	s.add(0, &r, headers{reach: []byte(reach)}, s.now)
 	s.Next[0]++
 	return s
 }

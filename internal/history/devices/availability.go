@@ -14,6 +14,9 @@ import (
 
 // roleOf returns what a message means. known is the stream of its key, or nil.
 func (t *table) roleOf(known *stream, key string, value []byte) role {
+	if _, isHealth := healthIn(key, value); isHealth { // The name of a site may be any word of the conventions.
+		return reading
+	}
 	if rule := t.catalog.rules[key]; rule != nil && !isBirth(key) {
 		if is := roleByRule(&t.split, rule.Availability, value); is != reading {
 			return is
@@ -168,7 +171,7 @@ func (t *table) connect(g *group) {
 			deciding = append(deciding, s)
 		}
 	}
-	if !isAnnounced {
+	if !isAnnounced && !g.Site { // Whoever writes the topics above a site must not excuse the site.
 		g.gateways = slices.DeleteFunc(t.presencesAbove(g.Keys[0]), isOwn)
 	}
 	present := slices.DeleteFunc(slices.Clone(g.streams), func(s *stream) bool { return !s.isPresence() })

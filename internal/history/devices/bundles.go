@@ -16,6 +16,7 @@ type placement struct {
 	guessed  bool   // see owner
 	isSensor bool   // the id names one of the sensors of the key
 	isShared bool   // the stream is the availability of a gateway
+	isOfSite bool   // the stream is the health or the state of a site
 	entities []entity
 	devices  []*announced // that announce the stream as their own
 }
@@ -27,7 +28,7 @@ func (m *placement) ids() []string {
 
 // idAlone returns the id that the conventions give to a stream without an availability topic above it.
 func (m *placement) idAlone() string {
-	if m.isSensor {
+	if m.isSensor || m.isOfSite {
 		return m.id
 	}
 	alone, _ := owner(m.stream, nil)
@@ -66,6 +67,12 @@ func (t *table) members() (all []*placement, hasPresence map[string]bool) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(streams)) {
 		m := streams[key]
+		if t.siteOf(m.Key) != nil { // Neither a convention nor a discovery message describes a site.
+			m.id, _ = cutLeaf(m.Key)
+			m.isOfSite = true
+			all = append(all, m)
+			continue
+		}
 		m.id, m.guessed = owner(m.stream, hasPresence)
 		m.isSensor = m.Sensor != "" && (sensors[m.Key] > 1 || isRadio(m.Key))
 		if m.isSensor {
@@ -127,7 +134,10 @@ func (t *table) bundles() (all []*bundle) {
 		for _, d := range m.devices {
 			join(bundleKey{device: d}, m)
 		}
-		if len(m.devices) > 0 {
+		if m.isOfSite {
+			join(bundleKey{id: m.id}, m)
+		}
+		if len(m.devices) > 0 || m.isOfSite {
 			continue
 		}
 		var adopter *announced

@@ -88,6 +88,10 @@ func (t *table) resume(now int64) {
 		s.Seen = min(s.Seen, now)
 		s.Read = min(s.Read, now)
 		s.Absences.endBy(now)
+		if s.Site != nil {
+			s.Site.FailingSince = min(s.Site.FailingSince, now)
+			s.Site.Backlogs.endBy(now)
+		}
 	}
 	for _, family := range t.Families {
 		family.endBy(now)

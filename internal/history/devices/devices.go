@@ -16,6 +16,8 @@
 //  4. The owner taps Watch, and so expects the temperature every 5 minutes. Only that counts from now on. The device
 //     is dead, and the leader marks the death (marks.go), so that all nodes raise the same alarm (alarm.go).
 //
+// Another edged that reports its health is a site, which has rules of its own (sites.go).
+//
 // # Invariants
 //
 //  1. Only evidence makes a device dead. A guess makes it late.
@@ -71,6 +73,8 @@ type Device struct {
 	Keys     []string `json:"keys"`
 	Values   []Value  `json:"values"` // the main ones first
 
+	// Site means that the device is another edged, which reports its health. Dead then means that the site is unwell.
+	Site bool `json:"site,omitempty"`
 	// KeyTopics has the log topic of each key whose newest message is not in Topic.
 	KeyTopics map[string]string `json:"key_topics,omitempty"`
 	// MoreValues counts the values that Values has no room for.
@@ -97,6 +101,34 @@ type Device struct {
 	FormerIDs []string `json:"former_ids,omitempty"`
 	// PartIDs are the ids of the device's parts that still have choices.
 	PartIDs PartIDs `json:"part_ids,omitzero"`
+}
+
+// Kind returns the noun for the device.
+func (d Device) Kind() string {
+	if d.Site {
+		return "site"
+	}
+	return "device"
+}
+
+// Alarm returns the word for the device once it has raised the alarm. A site with a full disk is not dead.
+func (d Device) Alarm() string {
+	if d.Site {
+		return "unwell"
+	}
+	return "dead"
+}
+
+// SitesAndOthers splits a list of devices. Each part has its own room wherever only some devices are named.
+func SitesAndOthers(all []Device) (sites, others []Device) {
+	for _, d := range all {
+		if d.Site {
+			sites = append(sites, d)
+		} else {
+			others = append(others, d)
+		}
+	}
+	return sites, others
 }
 
 // Value is the newest value of a field.
@@ -149,10 +181,30 @@ func (l *Listing) Restrict(mayRead func(topic, key string) bool) {
 // maxNamed bounds the names in a headline.
 const maxNamed = 5
 
-// Headline adds the dead devices to the summary of a cluster. The cluster's own problems come first.
+// Headline adds the unwell sites and the dead devices to the summary of a cluster. The cluster's own problems come
+// first.
 func Headline(dead []Device, well bool, sentence string, more []string) (string, []string) {
-	if len(dead) == 0 {
-		return sentence, more
+	sites, others := SitesAndOthers(dead)
+	if well && len(sites) > 0 && len(others) > 0 {
+		return sentenceFor(sites) + " " + sentenceFor(others), more
+	}
+	for _, part := range [][]Device{sites, others} {
+		switch {
+		case len(part) == 0:
+		case well:
+			sentence = sentenceFor(part)
+		default:
+			more = append(slices.Clip(more), sentenceFor(part))
+		}
+	}
+	return sentence, more
+}
+
+// sentenceFor names some devices of one kind that have raised the alarm.
+func sentenceFor(dead []Device) string {
+	first := dead[0]
+	if len(dead) == 1 {
+		return fmt.Sprintf("1 %s is %s: %s.", first.Kind(), first.Alarm(), first.Name)
 	}
 	var names []string
 	for _, d := range dead[:min(len(dead), maxNamed)] {
@@ -161,12 +213,5 @@ func Headline(dead []Device, well bool, sentence string, more []string) (string,
 	if len(dead) > maxNamed {
 		names = append(names, fmt.Sprintf("and %d more", len(dead)-maxNamed))
 	}
-	text := fmt.Sprintf("%d devices are dead: %s.", len(dead), strings.Join(names, ", "))
-	if len(dead) == 1 {
-		text = "1 device is dead: " + names[0] + "."
-	}
-	if well {
-		return text, more
-	}
-	return sentence, append(slices.Clip(more), text)
+	return fmt.Sprintf("%d %ss are %s: %s.", len(dead), first.Kind(), first.Alarm(), strings.Join(names, ", "))
 }

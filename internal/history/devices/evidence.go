@@ -46,6 +46,10 @@ func (t *table) weigh(g *group) {
 }
 
 func (t *table) weighEvidence(g *group) {
+	if g.Site {
+		t.weighSite(g)
+		return
+	}
 	t.weighRhythms(g)
 	g.weighExpiry()
 	g.silentAt = g.deadline
@@ -56,7 +60,7 @@ func (t *table) weighEvidence(g *group) {
 
 // outagesOf returns the times in which a device could not be heard, merged.
 func (t *table) outagesOf(g *group) outages {
-	all := slices.Concat(t.Timeline.Outages, t.outagesOfNode(g))
+	all := slices.Concat(t.Timeline.Outages, t.outagesOfNode(g), t.backlogsOf(g))
 	if family := t.Families[g.family()]; family != nil {
 		all = append(all, family.Outages...)
 	}

@@ -16,10 +16,11 @@ type group struct {
 	members   []*placement // the same streams, with what the conventions say about them
 	announced *announced   // nil if the conventions have formed the device
 	entities  []entity
-	presence  *stream   // the availability topic that counts, or nil
-	gateways  []*stream // the availability topics of other devices that this device depends on
-	expiry    int64     // the longest expire_after of its discovery messages, or 0
-	namesakes []string  // see disclosure
+	presence  *stream    // the availability topic that counts, or nil
+	health    *placement // nil unless the device is a site
+	gateways  []*stream  // the availability topics of other devices that this device depends on
+	expiry    int64      // the longest expire_after of its discovery messages, or 0
+	namesakes []string   // see disclosure
 	verdict
 	inputs
 }
@@ -122,6 +123,11 @@ func (g *group) add(m *placement) {
 	}
 	if m.isSensor {
 		g.Name = cmp.Or(g.Name, m.Sensor)
+	}
+	if m.isOfSite && m.Site != nil {
+		g.health = m
+		g.Site = true
+		g.Name = siteName(m.stream)
 	}
 }
 

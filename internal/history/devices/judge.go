@@ -72,6 +72,9 @@ func (t *table) conclude(g *group, was mark) {
 	case t.staysDead(g, was):
 		g.Dead = true
 		g.Why = was.Device.Why
+		if g.isWatchedAsSite() && now >= g.lateAt { // The trouble of a site may change.
+			g.Why = g.whyLate
+		}
 	case gateway != nil:
 		g.Why = "its gateway went offline"
 	case now >= g.lateAt:
@@ -79,6 +82,9 @@ func (t *table) conclude(g *group, was mark) {
 		g.Why = g.whyLate
 	}
 	isMissed := g.Dead || gateway != nil || (g.Late && !g.hasLateValue)
+	if g.Site {
+		isMissed = g.isUnheardSite(now)
+	}
 	g.Old = isMissed || (!g.Watched && now-g.LastSeen > oldAfter)
 }
 
@@ -87,6 +93,9 @@ func (t *table) conclude(g *group, was mark) {
 func (t *table) staysDead(g *group, was mark) bool {
 	if !was.Device.Dead || !hasSameAlarm(g.Choices, was.Device.Choices) {
 		return false
+	}
+	if g.isWatchedAsSite() {
+		return t.completeAt == 0 || !g.isWellSince(was)
 	}
 	if g.Choices.ExpectValue.Key != "" {
 		return t.completeAt == 0 || g.expectedSeen <= was.Device.LastSeen

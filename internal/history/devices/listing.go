@@ -10,7 +10,7 @@ import (
 // of devices with one message each, and those must not hide a sensor.
 
 const (
-	// maxListed bounds the devices of a Listing.
+	// maxListed bounds the devices of a Listing, beside maxSites sites.
 	maxListed = 2000
 	// maxSearchBytes bounds Request.Search.
 	maxSearchBytes = 1024
@@ -21,7 +21,7 @@ const (
 func (l *Listing) narrow(search string) {
 	words := strings.Fields(strings.ToLower(search))
 	l.Devices = slices.DeleteFunc(l.Devices, func(d Device) bool { return !d.hasAll(words) })
-	if len(l.Devices) <= maxListed {
+	if len(l.Devices) <= min(maxListed, maxSites) {
 		return
 	}
 	places := make([]int, len(l.Devices))
@@ -33,14 +33,18 @@ func (l *Listing) narrow(search string) {
 	slices.SortFunc(places, func(a, b int) int {
 		return cmp.Or(trueFirst(isCalled[a], isCalled[b]), byWeight(&l.Devices[a], &l.Devices[b]), cmp.Compare(a, b))
 	})
-	places = places[:maxListed]
+	room := map[bool]int{false: maxListed, true: maxSites} // by Device.Site
+	places = slices.DeleteFunc(places, func(place int) bool {
+		room[l.Devices[place].Site]--
+		return room[l.Devices[place].Site] < 0
+	})
 	slices.Sort(places)
 	kept := make([]Device, len(places))
 	for i, place := range places {
 		kept[i] = l.Devices[place]
 	}
 	l.Omitted = int32(len(l.Devices) - len(kept))
-	l.Truncated = true
+	l.Truncated = l.Truncated || l.Omitted > 0
 	l.Devices = kept
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxMarks bounds the marks of a log topic, and maxEvents the events of one round.
+	// maxMarks bounds the marks of a log topic, and maxEvents the events of one round. Sites have as much room again.
 	// Dead and forgotten devices share the marks. So a node that joins learns only of the newest forgotten devices.
 	maxMarks  = 500
 	maxEvents = 10
@@ -23,10 +23,15 @@ type mark struct {
 	Reported, Forgotten []record.Offset
 	// Disclosure is empty in a mark of release 0.6.
 	Disclosure disclosure `json:",omitzero"`
+	// Site is true for the mark of a site, also while the site is well.
+	Site bool `json:",omitempty"`
 }
 
-// isOutdated reports whether the owner has changed a dead device since its mark was set.
+// isOutdated reports whether the owner has changed a dead device since its mark was set, or a site its trouble.
 func (k mark) isOutdated(d Device) bool {
+	if d.Site && d.Why != k.Device.Why {
+		return true
+	}
 	was := k.Device.Choices
 	return was.Name != d.Choices.Name || was.Room != d.Choices.Room || !hasSameAlarm(was, d.Choices)
 }
@@ -40,47 +45,66 @@ func (s *stream) precedes(ends []record.Offset) bool {
 
 // reportedSince reports whether a device has sent behind the ends of its home's log, or to another log after a time.
 func (g *group) reportedSince(ends []record.Offset, at int64) bool {
-	return slices.ContainsFunc(g.members, func(m *placement) bool {
-		if m.log.Topic != g.Topic {
-			return m.Role != offline && m.alive() > at
-		}
-		return m.Role != offline && !m.precedes(ends)
-	})
+	return slices.ContainsFunc(g.members, func(m *placement) bool { return m.hasReportedSince(g.Topic, ends, at) })
 }
 
-// isFull reports whether no further death can be marked.
+// hasReportedSince is reportedSince for one stream of a device. home is the device's log topic.
+func (m *placement) hasReportedSince(home string, ends []record.Offset, at int64) bool {
+	if m.log.Topic != home {
+		return m.Role != offline && m.alive() > at
+	}
+	return m.Role != offline && !m.precedes(ends)
+}
+
+// isFull reports whether no further death can be marked, of a site or of another device.
 func (m marks) isFull() bool {
+	deaths := map[bool]int{} // by mark.Site
 	for _, k := range m {
-		if !k.Device.Dead {
-			return false
+		if k.Device.Dead {
+			deaths[k.Site]++
 		}
 	}
-	return len(m) >= maxMarks
+	return deaths[false] >= maxMarks || deaths[true] >= maxSites
 }
 
-// merge takes a mark, and reports whether the mark is new. At the bound it displaces the oldest mark of a device that
-// is not dead.
+// merge takes a mark, and reports whether the mark is new.
 func (m marks) merge(id string, k mark) bool {
 	was, known := m[id]
-	if k.Version <= was.Version {
+	if k.Version <= was.Version || (!known && !m.makeRoomFor(k)) {
 		return false
-	}
-	if !known && len(m) >= maxMarks {
-		oldest := ""
-		version := k.Version
-		for id, other := range m {
-			if !other.Device.Dead && other.Version < version {
-				oldest = id
-				version = other.Version
-			}
-		}
-		if oldest == "" {
-			return false
-		}
-		delete(m, oldest)
 	}
 	m[id] = k
 	return true
+}
+
+// makeRoomFor reports whether a further mark fits. At the bound it removes the oldest mark of a device that is not
+// dead. The marks of sites and of other devices never displace each other.
+func (m marks) makeRoomFor(k mark) bool {
+	most := maxMarks
+	if k.Site {
+		most = maxSites
+	}
+	if len(m) < most {
+		return true
+	}
+	alike := 0
+	oldest := ""
+	version := k.Version
+	for id, other := range m {
+		if other.Site != k.Site {
+			continue
+		}
+		alike++
+		if !other.Device.Dead && other.Version < version {
+			oldest = id
+			version = other.Version
+		}
+	}
+	if alike < most && len(m) < maxMarks+maxSites { // A device may have become a site since it got its mark.
+		return true
+	}
+	delete(m, oldest)
+	return oldest != ""
 }
 
 func (m marks) set(id string, k mark, now int64) bool {
@@ -96,7 +120,8 @@ type event struct {
 
 // report marks the devices that have died or returned, and returns the events. A death counts once two rounds have seen
 // it with the same deadline, which a reconnect or a running import prevents.
-func (t *table) report(m marks) (events []event) {
+func (t *table) report(m marks) []event {
+	var ofSites, ofDevices []event
 	all := t.rejudge(m)
 	if t.adoptMarksOfParts(all, m) {
 		all = t.rejudge(m)
@@ -105,21 +130,21 @@ func (t *table) report(m marks) (events []event) {
 	t.holdSilences(all, m)
 	for id, was := range m {
 		if was.Device.Dead && all[id] == nil { // its keys belong to another device now
-			m.set(id, mark{Forgotten: was.Forgotten}, t.completeAt)
+			m.set(id, mark{Forgotten: was.Forgotten, Site: was.Site}, t.completeAt)
 		}
 	}
 	for _, id := range deadOrMarked(all, m) {
 		g := all[id]
-		next := mark{Forgotten: m[id].Forgotten}
+		next := mark{Forgotten: m[id].Forgotten, Site: g.Site}
 		if g.Dead && m[id].Device.Dead {
 			t.refresh(m, g)
 		}
 		if g.Dead == m[id].Device.Dead {
 			continue
 		}
-		text := fmt.Sprintf("device %q is back", g.Name)
+		text := fmt.Sprintf("%s %q is back", g.Kind(), g.Name)
 		if !g.Dead && !g.reportedSince(m[id].Reported, m[id].Device.LastSeen) && !isSilence(id) {
-			text = fmt.Sprintf("device %q no longer counts as dead, by its owner's choice", g.Name)
+			text = fmt.Sprintf("%s %q no longer counts as %s, by its owner's choice", g.Kind(), g.Name, g.Alarm())
 		}
 		if g.Dead {
 			suspects[id] = g.deadline
@@ -129,19 +154,26 @@ func (t *table) report(m marks) (events []event) {
 			next.Device = g.Device
 			next.Disclosure = t.disclose(g, disclosure{})
 			next.Reported = slices.Clone(t.Next)
-			text = fmt.Sprintf("device %q is dead: %s", g.Name, g.Why)
+			text = fmt.Sprintf("%s %q is %s: %s", g.Kind(), g.Name, g.Alarm(), g.Why)
 		}
-		if m.set(id, next, t.completeAt) {
-			events = append(events, event{text, t.subjectsOf(g.Device)})
+		switch isMarked := m.set(id, next, t.completeAt); {
+		case isMarked && g.Site:
+			ofSites = append(ofSites, event{text, t.subjectsOf(g.Device)})
+		case isMarked:
+			ofDevices = append(ofDevices, event{text, t.subjectsOf(g.Device)})
 		}
 	}
 	t.suspects = suspects
-	if len(events) > maxEvents {
-		more := len(events) - maxEvents + 1
-		text := fmt.Sprintf("%d more devices have died or are back; see: edgectl devices", more)
-		events = append(events[:maxEvents-1], event{text, subject.Topic(t.Topic)})
+	return append(t.firstEvents(ofSites, "sites are unwell"), t.firstEvents(ofDevices, "devices have died")...)
+}
+
+// firstEvents returns at most maxEvents events, of which the last counts the others.
+func (t *table) firstEvents(events []event, what string) []event {
+	if len(events) <= maxEvents {
+		return events
 	}
-	return events
+	text := fmt.Sprintf("%d more %s or are back; see: edgectl devices", len(events)-maxEvents+1, what)
+	return append(events[:maxEvents-1], event{text, subject.Topic(t.Topic)})
 }
 
 // deadOrMarked returns the sorted ids of the devices that are dead, or are reported as dead.
@@ -165,6 +197,7 @@ func (t *table) refresh(m marks, g *group) {
 	}
 	if isOutdated {
 		k.Device = g.Device
+		k.Site = g.Site
 	}
 	k.Disclosure = disclosed
 	m.set(g.ID, k, t.completeAt)

@@ -134,6 +134,10 @@ func (c disclosure) partFor(mayRead reader, whole Device, keys []string, id stri
 	if id == "" {
 		return part
 	}
+	if whole.Site { // The name of a site is in both of its topics.
+		part.Site = true
+		told.Name = whole.Name
+	}
 	part.Name = cmp.Or(whole.Choices.Name, told.Name, part.Name)
 	if id == whole.ID && whole.Name == part.Name+idSuffix(id) {
 		part.Name = c.nameFor(mayRead, whole)

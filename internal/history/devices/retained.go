@@ -2,8 +2,10 @@ package devices
 
 import (
 	"context"
+	"strings"
 	"time"
 
+	"edged/internal/base/sitehealth"
 	"edged/internal/history/discovery"
 	"edged/internal/mqtt/retained"
 	"edged/record"
@@ -82,7 +84,8 @@ func (w *Watcher) readRetainedDiscovery(ctx context.Context) {
 	w.unsaved = w.unsaved || c.revision != revision
 }
 
-// readRetainedPresence adds the availability topics that the logs do not have. The caller holds the turn.
+// readRetainedPresence adds the availability topics, and the health of the sites, that the logs do not have.
+// The caller holds the turn.
 func (w *Watcher) readRetainedPresence(ctx context.Context) {
 	byTopic := map[string]*table{}
 	for _, t := range w.tables {
@@ -99,7 +102,8 @@ func (w *Watcher) readRetainedPresence(ctx context.Context) {
 		Wants: func(m retained.Message) bool {
 			_, leaf := cutLeaf(m.Topic)
 			isAnnounced := w.catalog.rules[m.Topic] != nil
-			if !isAnnounced && (m.Length > maxPresenceBytes || !isPresenceLeaf(leaf)) {
+			mayBePresence := isAnnounced || (m.Length <= maxPresenceBytes && isPresenceLeaf(leaf))
+			if !mayBePresence && !strings.HasSuffix(m.Topic, sitehealth.HealthSuffix) {
 				return false
 			}
 			t := byTopic[m.Log]
@@ -138,11 +142,14 @@ func (t *table) lacks(key string) bool {
 	return t.Streams[key] == nil && len(key) <= maxKeyBytes && t.bytes < t.maxBytes-t.maxBytes/8
 }
 
-// seed adds a retained message if it is about availability. The message is not new, so no timeline hears of it.
+// seed adds a retained message if it is about availability, or is the health of a site. The message is not new, so no
+// timeline hears of it.
 func (t *table) seed(m retained.Message) bool {
 	now := t.completeAt
 	s := &stream{Key: m.Topic, Role: t.roleOf(nil, m.Topic, m.Payload), Born: [2]int64{now}, Offset: -1}
-	if !s.isPresence() || !t.lacks(m.Topic) {
+	_, isHealth := healthIn(m.Topic, m.Payload)
+	isWanted := s.isPresence() || isHealth
+	if !isWanted || !t.lacks(m.Topic) {
 		return false
 	}
 	if m.Partition < len(t.Next) {
@@ -153,6 +160,7 @@ func (t *table) seed(m retained.Message) bool {
 	s.Began = min(max(m.Time, 1), now)
 	s.see(s.Role, s.Began, now)
 	s.Seeded = true
+	s.loadHealth()
 	t.Streams[s.Key] = s
 	t.bytes += s.cost()
 	t.presences = nil

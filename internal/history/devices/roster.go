@@ -139,7 +139,7 @@ func (t *table) timelines() []*timeline {
 type inputs struct {
 	// due is the first time at which weigh may have another result without a message. It is 0 if that is any time.
 	due int64
-	// read has the device's streams, and each availability topic that may count for the device.
+	// read has the device's streams, each availability topic that may count for the device, and its site's health.
 	read []*stream
 	// awaited has the timelines whose next message may move a deadline.
 	awaited []*timeline
@@ -196,6 +196,6 @@ func (t *table) reweigh(g *group) {
 	g.namesakes = was.namesakes
 	t.connect(g)
 	t.weigh(g)
-	g.read = slices.Concat(g.streams, g.gateways, t.announcedPresences(g.entities...))
+	g.read = slices.Concat(g.streams, g.gateways, t.sitesAbove(g), t.announcedPresences(g.entities...))
 	g.progressThen = g.progress()
 }

@@ -3,6 +3,7 @@ package devices
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -54,6 +55,10 @@ type stream struct {
 	Alike    int              `json:",omitempty"`
 	Fuller   *fuller          `json:",omitempty"`
 	Expected map[string]int64 `json:",omitempty"`
+	// Site is nil unless the newest message is the health of a site; see sites.go.
+	Site *siteReports `json:",omitempty"`
+	// Dated is the time that the sender has given the newest message, or 0 if it has given none.
+	Dated int64 `json:",omitempty"`
 	// Forgotten is true from when the owner has forgotten the device until its next message.
 	Forgotten bool `json:",omitempty"`
 	// FormerLogs has the log topics from which the stream has moved; see scattered.go.
@@ -66,6 +71,9 @@ func (s *stream) cost() int64 {
 	cost := streamCost + 2*(len(s.Key)+len(s.Sensor)) + cap(s.Value)
 	if s.Fuller != nil {
 		cost += len(s.Fuller.Value)
+	}
+	if s.Site != nil {
+		cost += streamCost + len(s.Value)
 	}
 	return int64(cost)
 }
@@ -114,8 +122,16 @@ type table struct {
 	behindSince time.Time
 }
 
-// add takes the next record of a partition. reach is its header of that name.
-func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
+// headers is what the headers of a record say.
+type headers struct {
+	// reach is the value of mqtt.ReachHeader.
+	reach []byte
+	// arrivedAt is 0 unless the record has the time of its sender; see package arrival.
+	arrivedAt int64
+}
+
+// add takes the next record of a partition.
+func (t *table) add(partition int, r *record.Record, h headers, now int64) {
 	stamp := r.Timestamp
 	if stamp <= 0 || stamp > now+maxAhead {
 		stamp = now
@@ -125,6 +141,9 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	}
 	id, s, is := t.streamOf(r, stamp)
 	isFresh := false
+	if s != nil && h.arrivedAt != 0 && s.repeats(r) {
+		return
+	}
 	if s != nil {
 		s.messages++
 		stamp, isFresh = t.correct(s, stamp, now)
@@ -132,13 +151,15 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	switch {
 	case is == offline: // The node writes wills itself, also without a network.
 		t.LastWill = min(stamp, now)
+	case h.arrivedAt != 0: // A backlog does not show that this node could take messages at their old times.
+		t.heard(s, min(h.arrivedAt, now))
 	case stamp <= now+outageSlack:
 		t.heard(s, stamp)
 	case isFresh:
 		t.heard(s, now)
 	}
 	if is == announcing {
-		t.catalog.take(string(r.Key), r.Value, string(reach), stamp, now, false)
+		t.catalog.take(string(r.Key), r.Value, string(h.reach), stamp, now, false)
 	}
 	if is == ignored && isBirth(string(r.Key)) {
 		t.LastBirth = stamp
@@ -167,6 +188,11 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	if is == reading || is != s.Role {
 		s.moveTo(partition, r.Offset)
 	}
+	t.noteHealth(s, r.Value, min(stamp, now))
+	s.Dated = 0
+	if h.arrivedAt != 0 {
+		s.Dated = r.Timestamp
+	}
 	switch is {
 	case reading:
 		t.hearGateway(s, stamp, now)
@@ -184,6 +210,12 @@ func (t *table) add(partition int, r *record.Record, reach []byte, now int64) {
 	if t.bytes > t.maxBytes {
 		t.evict(now)
 	}
+}
+
+// repeats reports whether a record with its sender's time is the stream's newest message again. A bridge repeats its
+// retained values at each connection, also those of a dead device.
+func (s *stream) repeats(r *record.Record) bool {
+	return r.Timestamp == s.Dated && bytes.Equal(s.Value, r.Value[:min(len(r.Value), maxValueBytes)])
 }
 
 // streamOf finds or adds the stream of a record. The stream is nil for a record that says nothing about a device.
@@ -251,7 +283,7 @@ func (t *table) hearGateway(s *stream, stamp, now int64) {
 // replays reports whether a reading comes from the cache of a gateway, so that the device may be dead. A gateway sends
 // its cache when it starts, and half a minute after Home Assistant starts.
 func (t *table) replays(s *stream, value []byte, stamp int64) bool {
-	if len(value) == 0 || stamp-s.Stamp < minute || !bytes.Equal(value, s.Value) {
+	if s.Site != nil || len(value) == 0 || stamp-s.Stamp < minute || !bytes.Equal(value, s.Value) {
 		return false
 	}
 	gateway := t.find(bridgeOf(s.Key))
@@ -318,8 +350,9 @@ func (s *stream) alive() int64 {
 // changedAt returns when the present availability began.
 func (s *stream) changedAt() int64 { return min(s.Began, s.Seen) }
 
-// upgrade completes a stream from a checkpoint of release 0.4.
+// upgrade completes a stream from a checkpoint, which may be of release 0.4.
 func (s *stream) upgrade() {
+	s.loadHealth()
 	if lag := s.Seen - s.Stamp; lag > 0 { // That release kept the timestamps of a slow clock.
 		s.Lag = lag
 		s.Age = lag
@@ -336,7 +369,7 @@ func (s *stream) upgrade() {
 }
 
 // evict drops an eighth of the streams, those with the fewest reports. So ever new keys displace only each other.
-// The devices that the owner has chosen go last.
+// The sites, and the devices that the owner has chosen, go last.
 func (t *table) evict(now int64) {
 	kept := t.keptStreams()
 	worth := func(s *stream) int64 {
@@ -344,18 +377,18 @@ func (t *table) evict(now int64) {
 		if s.Role != reading {
 			reports = minRepeats + 1
 		}
-		if kept[s] {
+		if kept[s] || t.siteOf(s.Key) != nil {
 			reports += residentReports + 1
 		}
 		return reports<<48 + int64(s.Offset)
 	}
-	all := make([]int64, 0, len(t.Streams))
+	worths := make(map[*stream]int64, len(t.Streams)) // The worth of a site's state depends on another stream.
 	for _, s := range t.Streams {
-		all = append(all, worth(s))
+		worths[s] = worth(s)
 	}
-	slices.Sort(all)
+	all := slices.Sorted(maps.Values(worths))
 	for id, s := range t.Streams {
-		if worth(s) <= all[len(all)/8] {
+		if worths[s] <= all[len(all)/8] {
 			t.bytes -= s.cost()
 			delete(t.Streams, id)
 		}

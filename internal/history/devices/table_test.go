@@ -31,7 +31,8 @@ func newSite() *site {
 }
 
 func (s *site) write(key, value string, stamp int64) {
-	s.add(0, &record.Record{Key: []byte(key), Value: []byte(value), Timestamp: stamp, Offset: s.Next[0]}, nil, s.now)
+	r := &record.Record{Key: []byte(key), Value: []byte(value), Timestamp: stamp, Offset: s.Next[0]}
+	s.add(0, r, headers{}, s.now)
 	s.Next[0]++
 }
 

@@ -112,6 +112,10 @@ func (t *table) values(g *group) []Value {
 
 func (t *table) candidates(g *group) (all []candidate) {
 	for _, m := range g.members {
+		if m == g.health {
+			all = append(all, g.siteCandidates()...)
+			continue
+		}
 		first := len(all)
 		all = t.appendCandidates(all, g, m, m.Value, t.hasStopped(g, m.stream, m.Seen))
 		if m.Fuller == nil {

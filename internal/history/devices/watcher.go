@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/arrival"
 	"edged/internal/base/finding"
 	"edged/internal/base/subject"
 	"edged/internal/env"
@@ -379,7 +380,7 @@ func (w *Watcher) read(ctx context.Context, log Log, t *table, now int64, most t
 		for more := true; more && !k.Done(); more = time.Now().Before(until) {
 			err := k.Step(ctx, func(r *record.Record) bool {
 				if !k.IsOld(r) { // A record that was put back says nothing about how a device is now.
-					t.add(i, r, k.Header(r, mqtt.ReachHeader), now)
+					t.add(i, r, headersOf(k, r), now)
 				}
 				return true
 			})
@@ -392,6 +393,15 @@ func (w *Watcher) read(ctx context.Context, log Log, t *table, now int64, most t
 		done = done && k.Done()
 	}
 	return done, nil
+}
+
+// headersOf reads the headers of the record that a walk is visiting.
+func headersOf(k *keys.Walk, r *record.Record) headers {
+	h := headers{reach: k.Header(r, mqtt.ReachHeader)}
+	if ms, isNoted := arrival.In(k.Header(r, mqtt.OriginHeader)); isNoted {
+		h.arrivedAt = ms
+	}
+	return h
 }
 
 // report writes the events of the logs that this node leads.
