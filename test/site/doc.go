@@ -21,6 +21,8 @@
 // With EDGED_SITE_ALL, each machine has a network namespace (lan_test.go), and the site has a shared address
 // (address_test.go). Half of the clients use that address, and after each act exactly one member must hold it.
 //
+// hub_test.go has a story of its own: five shops and their hub, which head office sets up as the guide says.
+//
 // A new kind of state is a row of states, and a part of look. A new act is a row of acts, and a row of losses if it may
 // lose something.
 //
