@@ -119,14 +119,15 @@ func connectAny(ctx context.Context, cfg Config, try attempt) (c *conn, failure 
 }
 
 // probe signs in at an address, and leaves again. What the session sends meanwhile stays unacknowledged.
-func probe(ctx context.Context, cfg Config, addr string) error {
+func probe(ctx context.Context, cfg Config, addr string) (hadSession bool, err error) {
 	cfg.Spec.StateTopic = ""
 	c, err := connect(ctx, cfg, addr, attempt{})
-	if err == nil {
-		_ = c.write(cfg.Spec.Protocol, &mqtt.Packet{Kind: mqtt.DISCONNECT}) // the sign-in has worked
-		c.close()
+	if err != nil {
+		return false, err
 	}
-	return err
+	_ = c.write(cfg.Spec.Protocol, &mqtt.Packet{Kind: mqtt.DISCONNECT}) // the sign-in has worked
+	c.close()
+	return c.session, nil
 }
 
 // connect signs in at one address. ctx bounds only that.
@@ -280,15 +281,22 @@ type Found struct {
 	Took    time.Duration
 }
 
-// Check signs in at each address. It uses another client id and a clean session, so it does not disturb the bridge. It needs
-// only Spec and Dial of cfg.
+// Check signs in at each address. It needs only Spec and Dial of cfg.
+//
+// It uses another client id, so that it does not disturb the bridge. But a broker may replace each id by the user's
+// name, and a clean session would then delete the messages that wait for the bridge. So Check removes only a session
+// that it has made itself.
 func Check(ctx context.Context, cfg Config) (all []Found) {
 	cfg.Spec.ClientID += "-test"
-	cfg.Spec.CleanSession = true
+	cleaning := cfg
+	cleaning.Spec.CleanSession = true
 	for _, addr := range cfg.Spec.Addresses {
 		began := time.Now()
-		err := probe(ctx, cfg, addr)
+		hadSession, err := probe(ctx, cfg, addr)
 		found := Found{Address: addr, Took: time.Since(began)}
+		if err == nil && !hadSession && !cfg.Spec.CleanSession {
+			_, _ = probe(ctx, cleaning, addr) // A session that stays has no subscriptions.
+		}
 		var refused *signInError
 		switch {
 		case err == nil:

@@ -74,9 +74,16 @@ func (m *machine) sendHealth() {
 	l.health = sentHealth{Health: m.healthNow(), at: m.now}
 	m.due(m.now.Add(sitehealth.Every))
 	topic := m.spec.healthTopic()
-	payload := l.health.Encode()
-	m.expectEcho(topic, payload)
-	l.send(&mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: payload, Retain: l.mayRetain(topic)})
+	p := &mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: l.health.Encode(), Retain: l.mayRetain(topic)}
+	if l.breach(p) != "" { // A hub closes the connection at such a packet, which would stop the readings too.
+		brief := l.health.Health
+		brief.Dead = []string{}
+		p.Payload = brief.Encode()
+	}
+	if l.breach(p) == "" {
+		m.expectEcho(topic, p.Payload)
+		l.send(p)
+	}
 }
 
 // healthNow returns the last look with the present backlog. A parked topic is no backlog: it may wait for ever, and

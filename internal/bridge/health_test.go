@@ -133,3 +133,21 @@ func TestParse_takesASiteTopicOnlyForABridgeThatStays(t *testing.T) {
 		}
 	}
 }
+
+func TestHealth_keepsToThePacketLimitOfTheHub(t *testing.T) {
+	for limit, want := range map[int]string{1000: "[1 1]", 300: "[1 0]", 100: ""} {
+		w := newWorld(t, 1, asSite)
+		w.boot()
+		w.run(time.Second)
+		w.m.link.maxPacket = limit
+		w.m.lookedAtSite(sitehealth.New("0.12.0", nil, []string{strings.Repeat("x", 500)}))
+		w.run(time.Second)
+		got := ""
+		if all, _ := w.healths(); len(all) > 0 {
+			got = fmt.Sprint([]int{all[0].DeadDevices, len(all[0].Dead)})
+		}
+		if got != want {
+			t.Errorf("with %d bytes, the dead devices and their names are %q", limit, got)
+		}
+	}
+}

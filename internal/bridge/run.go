@@ -236,7 +236,7 @@ func (r *runner) carryOut(fx effects) {
 	}
 	if c := r.conn; fx.probe && c != nil {
 		r.wg.Go(func() {
-			err := probe(r.ctx, r.cfg, r.cfg.Spec.Addresses[0])
+			_, err := probe(r.ctx, r.cfg, r.cfg.Spec.Addresses[0])
 			r.reportOf(c, r.results, func() { r.m.probed(err) })
 		})
 	}

@@ -483,3 +483,21 @@ func TestRun_aStateTopicWorksWithABrokerThatRetainsNothing(t *testing.T) {
 		g.wantArrived(time.Minute, "1", "a")
 	})
 }
+
+func TestCheck_removesOnlyASessionThatItHasMade(t *testing.T) {
+	for hasSession, want := range map[bool]string{true: "[false]", false: "[false true]"} {
+		withRig(t, func(g *rig) {
+			g.connack = func(*mqtt.Connect) *mqtt.Packet { return &mqtt.Packet{SessionPresent: hasSession} }
+			found := Check(g.t.Context(), g.config(nil))
+			var cleans []bool
+			g.do(func() {
+				for _, c := range g.connects {
+					cleans = append(cleans, c.Clean)
+				}
+			})
+			if fmt.Sprint(cleans) != want || found[0].Problem != "" {
+				t.Errorf("with a session: %v; the sign-ins are clean: %v; %+v", hasSession, cleans, found)
+			}
+		})
+	}
+}

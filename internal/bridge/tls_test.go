@@ -41,7 +41,7 @@ func issueCertificate(t *testing.T, template x509.Certificate, issuer *tls.Certi
 // checkAgainst returns the problem that Check has with a broker that shows a certificate and accepts every client.
 func checkAgainst(t *testing.T, shown *tls.Certificate, authorities *x509.CertPool, host string) string {
 	t.Helper()
-	spec, err := Parse("c protocol=3.1.1 tls=true out=# address=" + host)
+	spec, err := Parse("c protocol=3.1.1 tls=true clean-session=true out=# address=" + host)
 	if err != nil {
 		t.Fatal(err)
 	}

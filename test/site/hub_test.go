@@ -271,7 +271,7 @@ func (c *chain) liveAndSettle() {
 	for _, s := range c.shops {
 		c.await("the hub has the readings of "+s.name, func() error { return c.compareReadings(s) })
 		c.await(s.name+" has its commands", func() error {
-			got, err := storedAt(s.machine, "hq/door", "--node", s.addr.Native)
+			got, err := storedAt(s.machine, "hq/door/set", "--node", s.addr.Native)
 			for _, command := range s.commands {
 				if !slices.ContainsFunc(got, func(m stored) bool { return m.payload == command }) {
 					return errors.Join(err, fmt.Errorf("%s is not among %v", command, got))
