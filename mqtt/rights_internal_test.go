@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/login"
 	"edged/rights"
@@ -31,5 +32,19 @@ func TestRecheck_endsACertificateWhoseUserIsRemoved(t *testing.T) {
 	}
 	if _, present := srv.present(identity{Who: with.Bind(c.identity.Who)}.principal()); present {
 		t.Error("the user of a stored will counts as present")
+	}
+}
+
+func TestAllows_aDenyRuleHoldsForAKeyThatIsEscaped(t *testing.T) {
+	policy := &rights.Policy{Users: []rights.User{{Name: "+49"}}, Rules: []rights.Rule{
+		{User: rights.Everybody, Operation: rights.Read, Kind: rights.Topic, Name: "mqtt"},
+		{User: rights.Everybody, Deny: true, Operation: rights.Read, Kind: rights.Message, Name: "secret/%u"},
+	}}
+	srv := &Server{cfg: Config{Desk: login.New(func() *rights.Policy { return policy })}}
+	c := &conn{srv: srv, identity: identity{Who: policy.Bind(rights.Who{Name: "+49", By: rights.Certificate})}}
+	for key, want := range map[string]bool{"secret/+49": false, "secret/+50": true} {
+		if got := c.allows(rights.Read, mqttmsg.DirectName("mqtt", []byte(key))); got != want {
+			t.Errorf("%q: %v", key, got)
+		}
 	}
 }

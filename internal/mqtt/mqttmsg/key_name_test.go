@@ -1,0 +1,26 @@
+package mqttmsg
+
+import (
+	"strings"
+	"testing"
+
+	"edged/record"
+)
+
+func TestDirectName_isLegalWhateverTheKey(t *testing.T) {
+	for key, want := range map[string]string{
+		"": "", "a/b": "a/b", "50%": "50%", "grüße": "grüße", "+4915": "%2B4915", "a/#/ü": "a/%23/ü",
+		"\x00\x01\xff": "%00%01%FF", "\uFFFD+": "\uFFFD%2B",
+	} {
+		if got := DirectName("t", []byte(key)); got != "$kafka/t/"+want || Unescape(want) != key {
+			t.Errorf("%q has the name %q, and comes back as %q", key, got, Unescape(want))
+		}
+	}
+	if got := DirectName("t", []byte(strings.Repeat("+", 30_000))); got != "" {
+		t.Errorf("a name of %d bytes", len(got))
+	}
+	log := Log{TopicPartition: record.TopicPartition{Topic: "t"}}
+	if got := FromRecord(&record.Record{}, log, true).DirectName(); got != "$kafka/t/" {
+		t.Errorf("a record without a key has the name %q", got)
+	}
+}
