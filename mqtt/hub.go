@@ -39,6 +39,7 @@ type hub struct {
 	refreshing chan struct{}     // a lock, held by refresh, so that lookups are applied in their order
 	reserved   reservations
 	applied    chan struct{} // for the janitor: the table has taken records
+	unseenDue  chan struct{} // for followUnseen
 
 	// mu is taken before the lock of a conn, never after it.
 	mu         sync.Mutex
@@ -87,6 +88,7 @@ func newHub(srv *Server) *hub {
 		All: map[mqttmsg.StreamID]*mqttsession.Stream{},
 	}
 	h.table, h.applied = mqttstate.NewTable(h.tableChanged), make(chan struct{}, 1)
+	h.unseenDue = make(chan struct{}, 1)
 	h.table.Retained.CacheLimit = srv.cfg.Retained.Cache
 	h.retained = mqttstate.RetainedView{Store: &h.table.Retained, Undecided: map[string]mqttstate.Undecided{}}
 	return h
@@ -137,6 +139,9 @@ func (h *hub) take(ctx context.Context, t *topic, tl *tail, from record.Offset, 
 	}
 	tl.next, tl.stuck = p.next, tl.stuck && p.next < tl.known
 	h.moveStable(tl, p.stable)
+	if tl.unseen != allSeen { // A transaction that has held it back may have ended.
+		signal(h.unseenDue)
+	}
 	h.streams.Release(time.Now())
 	h.broadcast()
 }
@@ -161,7 +166,7 @@ func (h *hub) dispatch(t *topic, tl *tail, piece logPiece) {
 		}
 		offered := !m.IsLive() || h.streams.OnRecord(m, now)
 		if m.Retain && m.TopicName != "" && !unstable {
-			h.retained.Saw(m, now)
+			h.showRetained(tl, m, now)
 			if !m.IsLive() || (m.Live.Late && !offered) { // offerLive takes all other live messages.
 				h.sawRetained(m, now)
 			}
@@ -235,7 +240,7 @@ func (h *hub) replaced(t *topic, id string) {
 		h.compareAll()
 	}
 	for name, u := range h.retained.Undecided {
-		if u.TopicID == id && !u.IsLive() && !h.mayBeAcknowledged(u.Message) { // The nodes of the others store them.
+		if u.TopicID == id && !u.IsLive() && !h.mayBeAcknowledged(u.Message) { // The others are stored or adopted.
 			h.retained.Drop(name)
 		}
 	}

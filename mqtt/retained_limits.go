@@ -149,14 +149,18 @@ func (s *Server) retainedRecord(p *mqttsession.Publish, acknowledged bool) mqtts
 	return v.Record(s.cfg.Enabled(record.LargeLimits))
 }
 
-// adoption returns the record of the state log for a retained message that no node has stored. The lock is held.
-func (h *hub) adoption(m *mqttmsg.Message) mqttstate.StateRecord {
+// adoption returns the record of the state log for a retained message that no node has stored. taken is the room of
+// the adoptions that the table does not have yet. The lock is held.
+func (h *hub) adoption(m *mqttmsg.Message, taken *mqttstate.Room) mqttstate.StateRecord {
 	v, large := mqttstate.NewRetained(m), h.srv.cfg.Enabled(record.LargeLimits)
 	if large && !v.IsTombstone() { // before that the table has a bound of its own
-		if _, err := h.roomFor(v, h.table.Retained.Value(m.TopicName), mqttstate.Room{}); err != nil {
+		more, err := h.roomFor(v, h.table.Retained.Value(m.TopicName), *taken)
+		if err != nil {
 			h.srv.noteUnretained(mqttstate.Principal{}, m.TopicName, err)
 			v = v.Tombstone()
 		}
+		taken.Bytes += more.Bytes
+		taken.Count += more.Count
 	}
 	return v.Record(large)
 }

@@ -318,9 +318,10 @@ func (s *Server) open(ctx context.Context) {
 		retry.pause = 0 // a node that starts is ready soon
 	}
 	s.recoverRetained(ctx)
-	for _, run := range []func(context.Context){s.state.run, s.janitor.run, s.maintain} {
+	for _, run := range []func(context.Context){s.state.run, s.janitor.run, s.maintain, s.followUnseen} {
 		s.running.Go(func() { run(ctx) })
 	}
+	signal(s.state.wake) // A partition may lack its mark.
 	s.TopicsChanged()
 	s.storeOrigins()
 	s.ask(0)

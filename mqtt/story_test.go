@@ -36,6 +36,7 @@ func TestStories(t *testing.T) {
 	seeds := story.Seeds(t, 100)
 	if len(seeds) == 100 {
 		seeds = append(seeds, 6287) // a session moves to a node that holds a copy
+		seeds = append(seeds, 1426) // A start reads two values of one topic from two partitions.
 		seeds = append(seeds, 1202) // A message is held within the millisecond after its subscriber has resumed.
 	}
 	for _, seed := range seeds {
@@ -244,6 +245,9 @@ func (w *fakeWorld) world() story.World {
 			w.force("write a snapshot", serving.ForceSnapshot),
 			w.force("write an index", serving.ForceIndex),
 		},
+	}
+	if w.newFormat.Load() { // The first format has no marks.
+		world.Produce = func(topic, payload string) error { return w.produceRetained(map[string]string{topic: payload}) }
 	}
 	if w.faults {
 		world.Faults = append(world.Faults,

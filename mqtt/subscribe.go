@@ -68,6 +68,7 @@ func (c *conn) subscribe(p *mqtt.Packet) error {
 		}
 	}
 	c.srv.hub.sync(ctx, readBy(subs))
+	c.srv.hub.awaitUnseen(ctx)
 	if err := c.joinShared(ctx, subs); err != nil {
 		return err
 	}

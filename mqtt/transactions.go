@@ -149,7 +149,7 @@ func (h *hub) retainCommitted(ctx context.Context, tl *tail) {
 				continue
 			}
 			if old := h.retained.Latest(m.TopicName); old == nil || old.Log != m.Log || m.Version().After(old.Version()) {
-				h.retained.Saw(m, time.Now())
+				h.showRetained(tl, m, time.Now())
 			}
 		}
 		tl.retains = tl.retains.From(read.next)

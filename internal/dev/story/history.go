@@ -60,6 +60,7 @@ type message struct {
 	qos            byte
 	retain         bool
 	will           bool
+	isProduced     bool   // it did not come by MQTT
 	sends          []send // a will has one: at the end of its connection
 	accepted       moment // the broker took responsibility
 	refused        bool

@@ -288,6 +288,8 @@ func (h *history) samePartition(x, y *message) bool {
 // stored returns from when on a retained message has certainly replaced the one before it, or never [MQTT-3.3.1-5].
 func (h *history) stored(m *message) moment {
 	switch {
+	case m.isProduced && h.deleted(m, h.origin(m), m.accepted+adoptedWithin):
+		return never
 	case m.accepted < never:
 		return m.accepted
 	case m.will && h.willDue(m.first().on) < never:

@@ -54,6 +54,7 @@ const sideTopic = "side"
 type cluster struct {
 	net      *memnet.Network
 	machines []*machine
+	operator *native.Client
 	admin    native.Admin
 	running  sync.WaitGroup
 }
@@ -92,6 +93,7 @@ func startCluster(t *testing.T, seed uint64, nodes int) *cluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = operator.Close() })
+	c.operator = operator
 	c.admin = operator.Admin()
 	if err := c.operate(func(ctx context.Context) error { return c.create(ctx, sideTopic) }); err != nil {
 		t.Fatal(err)
@@ -112,6 +114,7 @@ func (c *cluster) world() World {
 	}
 	return World{
 		Nodes: len(c.machines), LogTopic: sideTopic, Quiet: 3 * time.Second, Recovery: 15 * time.Second, Leftovers: c.leftovers,
+		Produce: c.produce,
 		Dial: func(i int) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
 			defer cancel()
@@ -147,6 +150,15 @@ func (c *cluster) create(ctx context.Context, topic string) error {
 		return nil
 	}
 	return err
+}
+
+// produce is World.Produce.
+func (c *cluster) produce(topic, payload string) error {
+	producer := c.operator.NewProducer(native.ProducerConfig{Acks: native.AcksAll, DeliveryTimeout: 5 * time.Second})
+	origin := []record.Header{{Key: "mqtt", Value: []byte("qos=1 retain")}}
+	r := native.Record{Topic: "mqtt", Key: []byte(topic), Value: []byte(payload), Headers: origin}
+	_, err := producer.ProduceSync(context.Background(), r)
+	return errors.Join(err, producer.Close())
 }
 
 func (c *cluster) deleteLog(ctx context.Context) error {

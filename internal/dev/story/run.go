@@ -25,6 +25,7 @@ type run struct {
 	byPayload  map[string]*message
 	cleared    map[string]bool // topics
 	named      int             // messages
+	producing  int             // records without an answer
 	faulty     map[int]bool    // nodes
 	events     []event
 	violation  *Violation
@@ -183,7 +184,7 @@ func (r *run) calm() {
 	for _, l := range r.links {
 		l.writable, l.readable = math.MaxInt, math.MaxInt
 	}
-	r.await(time.Hour, func() bool { return len(r.faulty) == 0 })
+	r.await(time.Hour, func() bool { return len(r.faulty) == 0 && r.producing == 0 })
 	for _, f := range r.faults {
 		r.sleep(f.to - r.now())
 	}

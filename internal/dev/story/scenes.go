@@ -77,6 +77,7 @@ func (r *run) play() {
 			return
 		}
 		s := scene{r, r.rng(1 + i), pick(rng, r.clients...)}
+		r.mayProduce(r.rng(producerStream + i))
 		pick(rng, deck...)(s)
 		s.pause()
 	}

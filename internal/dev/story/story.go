@@ -9,6 +9,7 @@
 //	history.go  what the clients saw
 //	model.go    what the standard makes of that: pure
 //	sensors.go  clients without an id, and their law
+//	producer.go a writer by Kafka's protocol or edgectl
 //	laws.go     the checks: pure
 package story
 
@@ -31,6 +32,8 @@ type World struct {
 	Prefix string
 	// LogTopic names a log topic that clients use as $kafka/TOPIC/KEY. It is empty if there is none.
 	LogTopic string
+	// Produce, if set, writes a retained message to the log topic mqtt, as a Kafka client or edgectl does.
+	Produce func(topic, payload string) error
 	// Faults are what a story may inject.
 	Faults []Fault
 	// Quiet is how long a healthy broker may send nothing although it still has work.

@@ -387,8 +387,6 @@ type RetainedView struct {
 	Store     *RetainedStore
 	Undecided map[string]Undecided
 	bytes     int64
-	// OverflowedAt is when the view last had no room for a message.
-	OverflowedAt time.Time
 }
 
 type Undecided struct {
@@ -399,8 +397,10 @@ type Undecided struct {
 // hides reports whether a message that comes now is older than this one.
 func (u Undecided) hides(m *mqttmsg.Message) bool {
 	switch {
-	case !u.IsLive() && !m.IsLive(): // A node that starts reads earlier records after later ones.
-		return u.Log == m.Log && (u.Offset > m.Offset || NewRetained(u.Message).overtook(m))
+	case !u.IsLive() && !m.IsLive() && u.Log == m.Log: // A node that starts reads earlier records after later ones.
+		return u.Offset > m.Offset || NewRetained(u.Message).overtook(m)
+	case !u.IsLive() && !m.IsLive(): // It also reads the partitions in any order.
+		return u.Time > m.Time
 	case u.Live.Stream == m.Live.Stream:
 		return u.Live.Seq >= m.Live.Seq
 	case u.Log == m.Log:
@@ -421,19 +421,22 @@ func (v *RetainedView) WouldShow(m *mqttmsg.Message) bool {
 	return v.isNews(m) && v.bytes+m.Size() < maxUndecidedBytes/2
 }
 
-// Saw takes a message with the retain flag, from a log topic or live.
-func (v *RetainedView) Saw(m *mqttmsg.Message, now time.Time) {
+// IsHalfFree reports whether the view has room for many more messages.
+func (v *RetainedView) IsHalfFree() bool { return v.bytes < maxUndecidedBytes/2 }
+
+// Saw takes a message with the retain flag, from a log topic or live. It returns false if it has no room for it.
+func (v *RetainedView) Saw(m *mqttmsg.Message, now time.Time) (hadRoom bool) {
 	if !v.isNews(m) {
 		v.noteOffset(m)
-		return
+		return true
 	}
 	v.Drop(m.TopicName)
 	if v.bytes >= maxUndecidedBytes {
-		v.OverflowedAt = now
-		return
+		return false
 	}
 	v.Undecided[m.TopicName] = Undecided{m.Detach(), now}
 	v.bytes += m.Size()
+	return true
 }
 
 // noteOffset gives an undecided live message the offset of its record. A bridge tells by that offset whether the log
