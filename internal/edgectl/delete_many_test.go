@@ -236,24 +236,91 @@ func numberedGroups(n int) (names []string) {
 
 func TestGroupDelete_keepsWhatIsNotKnownToBeOld(t *testing.T) {
 	var wasListed sync.Map
-	ageOf := func(_ context.Context, group string) (*time.Duration, error) {
+	agesOf := func(_ context.Context, group string) (lag.Ages, error) {
 		_, isAskedAgain := wasListed.LoadOrStore(group, true)
+		ages := lag.Ages{Commit: new(100 * time.Hour), Member: new(99 * time.Hour), HadMember: true}
 		switch {
 		case group == "undated":
-			return nil, nil
+			ages.Commit = nil
 		case group == "young", group == "commits" && isAskedAgain:
-			return new(time.Hour), nil
+			ages.Commit = new(time.Hour)
+		case group == "quiet", group == "visited" && isAskedAgain:
+			ages.Member = new(time.Second)
+		case group == "unclocked":
+			ages.Member = nil
+			ages.LacksClock = true
 		}
-		return new(100 * time.Hour), nil
+		return ages, nil
 	}
-	b := &junkBroker{calls: []admin.Handler{lag.CommitAgeHandler(ageOf)}}
+	b := &junkBroker{calls: []admin.Handler{lag.GroupAgesHandler(agesOf)}}
 	b.beforeDelete = func(_ context.Context, group string) error {
 		return map[string]error{"joined": record.ErrGroupNotEmpty}[group]
 	}
-	serveJunk(t, b, "commits", "joined", "old", "undated", "young", upstreamGroup, upstreamGroup+".cloud")
-	wantExit(t, "group delete --older-than 3d --yes", 0, "deleted 1 of 3 groups; the others have changed")
-	wantExit(t, "group delete --older-than 3d --dry-run", 0, "skipping 1 group of unknown age")
-	wantDeleted(t, "group delete --pattern * --yes", "commits", "undated", "young")
+	serveJunk(t, b, "commits", "joined", "old", "quiet", "unclocked", "undated", "visited", "young",
+		upstreamGroup, upstreamGroup+".cloud")
+	wantExit(t, "group delete --older-than 3d --yes", 0, "deleted 1 of 4 groups; the others have changed")
+	wantExit(t, "group delete --older-than 3d --dry-run", 0, "skipping 1 group of unknown age;")
+	wantExit(t, "group delete --older-than 3d --dry-run", 0, "skipping 1 group of unknown age, because a node's clock")
+	wantExit(t, "group delete --older-than 3d --dry-run", 0, "skipping 2 groups with a member within that time")
+	wantDeleted(t, "group delete --pattern * --yes", "commits", "quiet", "unclocked", "undated", "visited", "young")
+}
+
+func TestGroupDelete_keepsTheGroupsOfRelease011(t *testing.T) {
+	ageOf := func(context.Context, string) (*time.Duration, error) { return new(100 * time.Hour), nil }
+	serveJunk(t, &junkBroker{calls: []admin.Handler{lag.CommitAgeHandler(ageOf)}}, "g")
+	wantDeleted(t, "group delete --older-than 3d --yes")
+	if g := edgectlJSON[deletionResult[idleGroup]](t, "group delete --pattern g --yes").Selected[0]; g.LastCommit.IsZero() {
+		t.Errorf("the last commit is not shown: %+v", g)
+	}
+}
+
+func TestGroupDelete_sparesAGroupWhoseMemberHasJustLeft(t *testing.T) {
+	n := startSite(t, &realNode{trustsClock: true})
+	mustRun(t, "", "topic create t")
+	protocols := map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer()}}
+	for _, group := range []string{"classic", "consumer", "tool"} {
+		mustRun(t, "", "group reset "+group+" t --to 0")
+	}
+	committed := time.Now()
+	var members []*kgo.Client
+	for group, options := range protocols {
+		options = append(options, kgo.SeedBrokers(n.addrs.Kafka), kgo.ConsumerGroup(group), kgo.ConsumeTopics("t"))
+		member, err := kgo.NewClient(append(options, kgo.DisableAutoCommit())...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		members = append(members, member)
+	}
+	awaitListed(t, "group list", func(all []wire.GroupListing) bool {
+		return len(slices.DeleteFunc(all, func(g wire.GroupListing) bool { return g.State != "Stable" })) == 2
+	})
+	time.Sleep(time.Second)
+	age := time.Since(committed).Round(time.Millisecond)
+	for _, member := range members {
+		member.Close()
+	}
+	wantDeleted(t, fmt.Sprintf("group delete --older-than %v --yes", age), "tool")
+	for _, g := range edgectlJSON[deletionResult[idleGroup]](t, "group delete --pattern * --dry-run").Selected {
+		if !g.LastMember.After(g.LastCommit) {
+			t.Errorf("%+v", g)
+		}
+	}
+	wantDeleted(t, "group delete --older-than 1ms --yes", "classic", "consumer")
+}
+
+func TestDeleteMany_aDryRunShowsTheWarningsOfTheDeletion(t *testing.T) {
+	startSite(t, &realNode{})
+	mustRun(t, "", "topic create t --config upstream=far")
+	mustRun(t, "one\n", "produce t")
+	mustRun(t, "", "group reset g t --to 0")
+	wantExit(t, "group delete --older-than 1ms --dry-run", 0, "clock is or was not trusted")
+	for _, line := range []string{"group delete --pattern g", "topic delete --pattern t"} {
+		_, dry, code := edgectl(t, "", line+" --dry-run")
+		_, said, _ := edgectl(t, "", line+" --yes")
+		if code != 0 || dry != said || !strings.Contains(said, "warning: this deletes") {
+			t.Errorf("%s: exit code %d, and %q in place of %q", line, code, dry, said)
+		}
+	}
 }
 
 func TestDeleteMany_guessesNothingAtAnOlderNode(t *testing.T) {
@@ -282,14 +349,14 @@ func TestGroupDelete_saysThatGroupsMayBeMissing(t *testing.T) {
 }
 
 func TestGroupDelete_deletesNothingWithoutTheAges(t *testing.T) {
-	ageOf := func(ctx context.Context, group string) (*time.Duration, error) {
+	agesOf := func(ctx context.Context, group string) (lag.Ages, error) {
 		if group == "g020" {
 			<-ctx.Done()
-			return nil, record.ErrTimeout
+			return lag.Ages{}, record.ErrTimeout
 		}
-		return new(time.Hour), nil
+		return lag.Ages{Commit: new(time.Hour)}, nil
 	}
-	serveJunk(t, &junkBroker{calls: []admin.Handler{lag.CommitAgeHandler(ageOf)}}, numberedGroups(30)...)
+	serveJunk(t, &junkBroker{calls: []admin.Handler{lag.GroupAgesHandler(agesOf)}}, numberedGroups(30)...)
 	wantExit(t, "group delete --older-than 1m --yes --timeout 200ms", exitUnreachable, "")
 	if left := edgectlJSON[[]wire.GroupListing](t, "group list"); len(left) != 30 {
 		t.Errorf("%d of 30 groups are left", len(left))

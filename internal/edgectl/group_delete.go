@@ -21,11 +21,11 @@ import (
 const groupDeleteHelp = deleteManyHelp + `
 
 A pattern matches no group with members. --older-than narrows the names or the
-pattern; alone, it is a pattern for all groups. It skips a group whose last
-commit has no known time.`
+pattern; alone, it is a pattern for all groups. It skips a group that has had
+a commit or a member within that time, or for which that is not known.`
 
 func groupDeleteCommand() *cli.Command {
-	olderThan := selectionFlag("older-than", "select groups whose last commit is older than `DURATION`, such as 3d")
+	olderThan := selectionFlag("older-than", "select groups without a commit or member for `DURATION`, such as 3d")
 	flags := slices.Insert(deleteManyFlags("group"), 1, olderThan)
 	const what = "delete groups that have no members, with their offsets"
 	return described(leaf("delete", "[GROUP…]", what, flags, groupDelete), groupDeleteHelp)
@@ -48,8 +48,10 @@ func groupDelete(c *cli.Context) error {
 type idleGroup struct {
 	wire.GroupListing
 	LastCommit time.Time `json:"last_commit,omitzero"` // left out if it is not known
+	// LastMember is when the last member left. It is left out if the group has had none, or if it is not known.
+	LastMember time.Time `json:"last_member,omitzero"`
 
-	age *time.Duration // since the last commit, by the coordinator's clock; nil if it is not known
+	ages lag.Ages // by the coordinator's clock
 }
 
 func deleteGroups(c *cli.Context) error {
@@ -68,7 +70,7 @@ func deleteGroups(c *cli.Context) error {
 			missing = coordinatorsMissing(ctx, cl.Admin())
 			cancel()
 		}
-		if err := askCommitAges(c, cl.Admin(), groups); err != nil {
+		if err := askAges(c, cl.Admin(), groups); err != nil {
 			return err
 		}
 		// The groups of the other coordinators can go, but the exit code says that the selection was not complete.
@@ -79,47 +81,65 @@ func deleteGroups(c *cli.Context) error {
 // groupDeletion returns the deletion of the groups that are old enough.
 func (s nameSelection) groupDeletion(c *cli.Context, cl client.Admin, groups []*idleGroup) nameDeletion[*idleGroup] {
 	d := nameDeletion[*idleGroup]{
-		kind: "group", table: newTable("GROUP", "TYPE", "LAST COMMIT"), atOnce: maxConcurrentRequests,
+		kind: "group", table: newTable("GROUP", "TYPE", "LAST COMMIT", "LAST MEMBER"), atOnce: maxConcurrentRequests,
 		remove: func(ctx context.Context, name string) error { return s.removeGroup(ctx, cl, name) },
 	}
-	unknownAge := 0
+	var withoutClock, unknownAge, withNewerCommit, withRecentMember int
 	for _, g := range groups {
-		if s.selectsAge(g.age) {
+		switch unused := g.ages.Unused(); {
+		case s.selectsAge(unused):
 			d.selected = append(d.selected, g)
 			d.names = append(d.names, g.Group)
-			d.table.row(printable(g.Group), printable(groupType(g.GroupListing)), commitAgeText(g.age))
-		} else if g.age == nil {
+			d.table.row(printable(g.Group), printable(groupType(g.GroupListing)), agoOrUnknown(g.ages.Commit),
+				lastMemberText(g.ages))
+		case g.ages.Commit != nil && !s.selectsAge(g.ages.Commit):
+			withNewerCommit++
+		case unused != nil:
+			withRecentMember++
+		case g.ages.LacksClock:
+			withoutClock++
+		default:
 			unknownAge++
 		}
 	}
+	noteSkipped(c, withoutClock, "group", " of unknown age, because a node's clock is or was not trusted; "+
+		"see edgectl doctor, or select them without --older-than")
 	noteSkipped(c, unknownAge, "group", " of unknown age; select them without --older-than")
+	noteSkipped(c, withRecentMember, "group", " with a member within that time")
 	if s.pattern == nil {
-		noteSkipped(c, len(groups)-len(d.selected)-unknownAge, "group", " with a newer commit")
+		noteSkipped(c, withNewerCommit, "group", " with a newer commit")
 	}
 	d.warnings = []string{"this deletes " + units.Count(len(d.names), "group") + " with all committed offsets"}
 	return d
 }
 
-func commitAgeText(age *time.Duration) string {
+func lastMemberText(ages lag.Ages) string {
+	if !ages.HadMember {
+		return "never"
+	}
+	return agoOrUnknown(ages.Member)
+}
+
+func agoOrUnknown(age *time.Duration) string {
 	if age == nil {
 		return "unknown"
 	}
 	return ageText(*age) + " ago"
 }
 
-// selectsAge reports whether a last commit is old enough. An age that is not known is never old enough.
+// selectsAge reports whether a last use is old enough. An age that is not known is never old enough.
 func (s nameSelection) selectsAge(age *time.Duration) bool {
 	return s.olderThan == nil || (age != nil && *age > *s.olderThan)
 }
 
 // removeGroup deletes a group that is still selected. The coordinator refuses if the group has got a member.
 func (s nameSelection) removeGroup(ctx context.Context, cl client.Admin, name string) error {
-	if s.olderThan != nil { // A consumer may have come, committed and left while the question waited.
-		age, err := commitAge(ctx, cl, name)
+	if s.olderThan != nil { // A consumer may have come and left while the question waited.
+		ages, err := groupAges(ctx, cl, name)
 		if err != nil {
 			return err
 		}
-		if !s.selectsAge(age) {
+		if !s.selectsAge(ages.Unused()) {
 			return errChanged
 		}
 	}
@@ -176,15 +196,22 @@ func namedGroups(c *cli.Context, cl client.Admin, names []string) (groups []*idl
 	})
 }
 
-// askCommitAges adds the last commit to each group.
-func askCommitAges(c *cli.Context, cl client.Admin, groups []*idleGroup) error {
+// askAges adds the last commit and the last member to each group.
+func askAges(c *cli.Context, cl client.Admin, groups []*idleGroup) error {
 	return askEachGroup(c, groups, func(ctx context.Context, g *idleGroup) (err error) {
-		g.age, err = commitAge(ctx, cl, g.Group)
-		if g.age != nil {
-			g.LastCommit = time.Now().Add(-*g.age).UTC().Truncate(time.Second)
-		}
+		g.ages, err = groupAges(ctx, cl, g.Group)
+		g.LastCommit = timeAgo(g.ages.Commit)
+		g.LastMember = timeAgo(g.ages.Member)
 		return err
 	})
+}
+
+// timeAgo returns the zero time for an age that is not known.
+func timeAgo(age *time.Duration) time.Time {
+	if age == nil {
+		return time.Time{}
+	}
+	return time.Now().Add(-*age).UTC().Truncate(time.Second)
 }
 
 // askEachGroup ends at the first failure, so a silent coordinator costs one --timeout, however many groups it has.
@@ -199,13 +226,19 @@ func askEachGroup(c *cli.Context, groups []*idleGroup, ask func(context.Context,
 	return nil
 }
 
-// commitAge returns the time since a group's last commit, or nil if its coordinator cannot tell.
-func commitAge(ctx context.Context, cl client.Admin, group string) (*time.Duration, error) {
-	age, err := lag.CommitAge.Call(ctx, cl, []byte(group))
-	if isUnknownCall(err) {
-		return nil, nil
+// groupAges asks the coordinator of a group.
+func groupAges(ctx context.Context, cl client.Admin, group string) (lag.Ages, error) {
+	ages, err := lag.GroupAges.Call(ctx, cl, []byte(group))
+	if !isUnknownCall(err) {
+		return ages, err
 	}
-	return age, err
+	// Release 0.11 tells only the last commit, and 0.10 nothing. A member may have left a moment ago.
+	ages = lag.Ages{HadMember: true}
+	ages.Commit, err = lag.CommitAge.Call(ctx, cl, []byte(group))
+	if isUnknownCall(err) {
+		return ages, nil
+	}
+	return ages, err
 }
 
 // isUnknownCall reports whether an older node does not know a call that needs no right. Such a node answers

@@ -36,7 +36,9 @@ func confirmSelection(c *cli.Context, selected *table, count string, warnings ..
 	if err != nil {
 		return err
 	}
-	if !isDry && !confirmed(c, "Delete "+count+"?", warnings...) {
+	if isDry {
+		prompt(c).Warn(warnings...)
+	} else if !confirmed(c, "Delete "+count+"?", warnings...) {
 		return errors.New("nothing was deleted")
 	}
 	return nil

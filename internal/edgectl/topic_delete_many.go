@@ -68,9 +68,7 @@ func topicDeletion(c *cli.Context, cl *client.Client, topics []wire.Topic) nameD
 		d.names = append(d.names, t.Name)
 		d.table.row(t.Name, len(t.Partitions), t.sizeText(), t.oldestText(), t.retentionText())
 	}
-	if !c.Bool("dry-run") {
-		d.warnings = manyTopicsWarnings(c, cl, topics)
-	}
+	d.warnings = manyTopicsWarnings(c, cl, topics)
 	return d
 }
 
