@@ -12,6 +12,7 @@ import (
 
 	"edged/internal/access/lock"
 	"edged/internal/access/pairing"
+	"edged/internal/admin"
 	"edged/internal/base/fanout"
 	"edged/internal/cluster/routes"
 	"edged/internal/rpc"
@@ -24,7 +25,14 @@ const callLock = rpc.Call[rpc.Nothing, lock.Node](rpc.Lock)
 // lockTimeout is how long a node waits for the lock of another node. The page waits for the answer.
 const lockTimeout = time.Second
 
-// describeLock handles lock.Describe.
+// describeLockTo handles lock.Describe.
+func (n *Node) describeLockTo(ctx context.Context, caller admin.Caller, _ struct{}) (lock.Cluster, error) {
+	cluster, err := n.describeLock(ctx, struct{}{})
+	cluster.UsersWithheld = !caller.Reader().SeesUsers()
+	return cluster, err
+}
+
+// describeLock asks all nodes what they require.
 func (n *Node) describeLock(ctx context.Context, _ struct{}) (lock.Cluster, error) {
 	if err := n.notMember(); err != nil {
 		return lock.Cluster{}, err

@@ -31,6 +31,16 @@ var lz4BlockLimits = map[byte]uint32{0x40: 64 << 10, 0x50: 256 << 10, 0x60: 1 <<
 
 var errLZ4CutOff = errors.New("the frame is cut off")
 
+// LZ4Error is in the error of CheckLZ4, beside ErrInvalidRequest.
+type LZ4Error struct {
+	// Fault says what is wrong with the frame.
+	Fault error
+}
+
+func (e *LZ4Error) Error() string {
+	return fmt.Sprintf("Kafka's clients cannot read this lz4 batch: %v; send one frame of independent blocks", e.Fault)
+}
+
 // CheckLZ4 returns ErrInvalidRequest for an LZ4 batch that is not exactly one frame of independent blocks. The format
 // allows more, and Records and Scan read more, but Kafka's clients do not. So the check is for a batch that a client
 // brings, and not for a stored batch. The check does not decompress.
@@ -39,8 +49,7 @@ func (b Batch) CheckLZ4() error {
 		return nil
 	}
 	if err := checkLZ4Frame(b[BatchHeaderSize:]); err != nil {
-		const text = "%w: Kafka's clients cannot read this lz4 batch: %v; send one frame of independent blocks"
-		return fmt.Errorf(text, ErrInvalidRequest, err)
+		return fmt.Errorf("%w: %w", ErrInvalidRequest, &LZ4Error{Fault: err})
 	}
 	return nil
 }

@@ -103,6 +103,9 @@ func (r Reader) SeesRule(rule rights.Rule) bool {
 	return rule.Kind != rights.Group || r.SeesGroup(rule.Name)
 }
 
+// SeesUsers reports whether the client may list the users.
+func (r Reader) SeesUsers() bool { return r.mayChangeRules() }
+
 // HasHistory reports whether the client has the rule for history.
 func (r Reader) HasHistory() bool { return r.policy.May(r.who, rights.Read, rights.TheHistory) }
 

@@ -368,6 +368,9 @@ func doctorFacts(st wire.Status, md wire.Metadata, seen []nodeView) judge.Facts 
 
 // checkAccess reports whether the cluster requires a sign-in.
 func checkAccess(ctx context.Context, f *findings, cl client.Admin) {
+	if f.lock != nil && f.lock.UsersWithheld {
+		return
+	}
 	all, err := cl.Users(ctx)
 	switch {
 	case errors.Is(err, record.ErrForbidden): // a witness, or a user who is no admin

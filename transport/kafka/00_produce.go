@@ -348,6 +348,9 @@ func checkRecords(b record.Batch) error {
 func (p *produceOp) answerPartition(topic string, out *kmsg.ProduceResponseTopicPartition, r ProduceResult) {
 	p.noteLeaderError(topic, out.Partition, r.Err)
 	p.listTopic(topic, r.Err)
+	if r.Err == nil {
+		p.listSuccess(place{topic, out.Partition})
+	}
 	if r.Err != nil {
 		p.conn.countRefusal(p.clientID, refusals.OfBatch(topic, out.Partition, r.Err))
 		// The leader finds some faults of a batch only by its topic's settings. Those faults have no code of Kafka yet.

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"encoding/binary"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -38,7 +39,8 @@ type call struct {
 	answer       kmsg.Response // nil once done: there is none to send
 	prepare      func()        // if set, the writer calls it before it encodes the answer
 
-	row *kafkaclients.Row // lists the client, or is nil; see listed.go
+	row       *kafkaclients.Row // lists the client, or is nil; see listed.go
+	hasFailed atomic.Bool       // a part of the answer is an error
 
 	held, fetchHeld int64 // of the connection's memory; given back when the answer is written
 	metered         int   // bytes of the answer that the quota has counted

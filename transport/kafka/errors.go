@@ -108,6 +108,9 @@ func (q *call) codeIn(part string, err error) int16 { return q.codeAt(nowhere, p
 // codeAt is like codeIn, for an error about a topic or a partition. part may be empty.
 func (q *call) codeAt(at place, part string, err error) int16 {
 	if err == nil {
+		if at != nowhere { // Another part of the answer may still fail; see listAnswer.
+			q.listSuccess(at)
+		}
 		return 0
 	}
 	row := q.api.name

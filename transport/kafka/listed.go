@@ -97,10 +97,12 @@ func (q *call) listError(sent *kerr.Error, at place, cause error) {
 	isStepOfJoin := sent == kerr.MemberIDRequired || sent == kerr.RebalanceInProgress
 	// Java's tools describe a group by the new protocol first, and by the classic protocol after this code.
 	isStepOfDescribe := sent == kerr.GroupIDNotFound && q.key == int16(kmsg.ConsumerGroupDescribe)
+	q.hasFailed.Store(true)
 	if q.row == nil || isStepOfJoin || isStepOfDescribe {
 		return
 	}
 	f := kafkaclients.Failure{Code: sent.Message, Request: q.api.name, Topic: at.topic, Partition: at.partition}
+	f.IsRetried = sent.Retriable
 	if sent == kerr.NotLeaderForPartition {
 		f.Code = "NOT_LEADER_OR_FOLLOWER" // Kafka has renamed the code, and today's clients print this name.
 	}
@@ -112,6 +114,24 @@ func (q *call) listError(sent *kerr.Error, at place, cause error) {
 	q.row.Failed(f, time.Now())
 }
 
+// listSuccess ends the client's last error if that was about the same request and place.
+func (q *call) listSuccess(at place) {
+	if q.row != nil {
+		q.row.Succeeded(q.api.name, at.topic, at.partition)
+	}
+}
+
+// listAnswer is listSuccess for a whole request whose answer is about to be sent.
+func (q *call) listAnswer() {
+	if q.row == nil || q.hasFailed.Load() {
+		return
+	}
+	q.listSuccess(nowhere)
+	if q.api.groups {
+		q.row.Coordinated(q.api.name, time.Now())
+	}
+}
+
 // listingLastAnswer returns the answer of a coordinator to a proxied client, and notes the error of only that
 // answer. The client never sees the errors of earlier attempts, and another node may have made the last.
 func (q *call) listingLastAnswer(attempts func() kmsg.Response) kmsg.Response {
@@ -119,6 +139,7 @@ func (q *call) listingLastAnswer(attempts func() kmsg.Response) kmsg.Response {
 	q.row = nil
 	resp := attempts()
 	q.row = row
+	q.hasFailed.Store(false)
 	if sent := kerr.TypedErrorForCode(cmp.Or(groupCode(resp), firstCode(resp))); sent != nil {
 		q.listError(sent, nowhere, nil)
 	}

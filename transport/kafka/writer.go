@@ -232,6 +232,7 @@ func (q *call) gather(o *output) {
 	if q.prepare != nil {
 		q.prepare()
 	}
+	q.listAnswer()
 	before := o.size()
 	if !q.encode(o) {
 		o.unencodable = kmsg.NameForKey(q.key)

@@ -42,6 +42,23 @@ type Client struct {
 	LastError *Error `json:"last_error,omitempty"`
 	// Redirected is set if the client has got the same redirect again and again, until Kept after the last.
 	Redirected *Error `json:"redirected,omitempty"`
+	// Successes may end the LastError that another node has sent. A node of 0.11 reports none.
+	Successes []Success `json:"-"`
+}
+
+// Success is the last success of one kind of request about a group or a transaction.
+type Success struct {
+	Request string
+	Last    time.Time
+}
+
+// dropRetriedError ends the last error if the client's retry has succeeded at another node.
+func (c *Client) dropRetriedError() {
+	e := c.LastError
+	isRetry := func(s Success) bool { return s.Request == e.Request && s.Last.After(e.Last) }
+	if e != nil && e.IsRetried && slices.ContainsFunc(c.Successes, isRetry) {
+		c.LastError = nil
+	}
 }
 
 // Answer says whether a client writes to a topic. Of the answers of several nodes, the greatest holds.
@@ -119,6 +136,7 @@ func (c *Client) merge(other Client) {
 	c.MoreWrites = c.MoreWrites || other.MoreWrites
 	c.MoreReads = c.MoreReads || other.MoreReads
 	c.Writer = max(c.Writer, other.Writer)
+	c.Successes = slices.Concat(c.Successes, other.Successes)
 	c.LastError = later(c.LastError, other.LastError)
 	c.Redirected = later(c.Redirected, other.Redirected)
 }

@@ -224,3 +224,37 @@ func TestRow_notesNewTopicsAndErrorsWithoutAllocating(t *testing.T) {
 		t.Error(allocations)
 	}
 }
+
+func TestRow_losesAnErrorWhenItsRetrySucceeds(t *testing.T) {
+	var table Table
+	row := table.Connect(till, noon)
+	hasError := func() bool { return listingOf(Request{}, noon, &table).Clients[0].LastError != nil }
+	for _, isRetried := range []bool{true, false} {
+		row.Failed(Failure{Code: "X", Request: produce, Topic: "t", Partition: 1, IsRetried: isRetried}, noon)
+		row.Succeeded(produce, "t", 2)
+		row.Succeeded("Fetch", "t", 1)
+		if !hasError() {
+			t.Error("another request has ended the error")
+		}
+		row.Succeeded(produce, "t", 1)
+		if hasError() == isRetried {
+			t.Errorf("retried: %v, has an error: %v", isRetried, hasError())
+		}
+	}
+}
+
+func TestJoin_dropsAnErrorWhoseRetryHasSucceededAtAnotherNode(t *testing.T) {
+	const request = "FindCoordinator"
+	var pi1, pi2 Table
+	other := pi2.Connect(till, noon)
+	other.Coordinated(request, noon.Add(-time.Second))
+	other.Coordinated("Heartbeat", noon.Add(time.Second))
+	pi1.Connect(till, noon).Failed(Failure{Code: "X", Request: request, IsRetried: true}, noon)
+	if listingOf(Request{}, noon, &pi1, &pi2).Clients[0].LastError == nil {
+		t.Error("an earlier success, or one of another request, has ended the error")
+	}
+	other.Coordinated(request, noon.Add(time.Second))
+	if e := listingOf(Request{}, noon, &pi1, &pi2).Clients[0].LastError; e != nil {
+		t.Errorf("%+v", e)
+	}
+}

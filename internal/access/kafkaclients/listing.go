@@ -115,6 +115,9 @@ func merged(reports []NodeReport) []*Client {
 			}
 		}
 	}
+	for _, c := range byKey {
+		c.dropRetriedError()
+	}
 	return slices.SortedFunc(maps.Values(byKey), func(a, b *Client) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), b.Left.Compare(a.Left), a.compare(b.Key))
 	})

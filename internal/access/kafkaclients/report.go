@@ -11,6 +11,8 @@ const (
 	maxReportBytes = 192 << 10
 	// clientBytes and textBytes are the most that a client and a text take in such a call, beside the texts' letters.
 	clientBytes, textBytes = 512, 3
+	// successBytes is the most that a Success takes in such a call.
+	successBytes = 64
 	// maxReports bounds the reports that Collect asks of one node. A thousand usual rows take four.
 	maxReports = 16
 	// produce is the Request of a Failure to write.
@@ -55,7 +57,7 @@ func (t *Table) Report(q Query, now time.Time) (report Report) {
 		}
 		client := t.rows[key].describe(q, now)
 		report.Clients = append(report.Clients, client)
-		bytes += clientBytes
+		bytes += clientBytes + successBytes*len(client.Successes)
 		for _, text := range client.texts() {
 			bytes += textBytes + len(text)
 		}
@@ -75,6 +77,9 @@ func (r *Row) describe(q Query, now time.Time) Client {
 	}
 	c.Writes, c.MoreWrites = r.writes.shown()
 	c.Reads, c.MoreReads = r.reads.shown()
+	for request, at := range r.coordinated {
+		c.Successes = append(c.Successes, Success{Request: request, Last: forAsker(at)})
+	}
 	if r.connections == 0 {
 		c.Left = forAsker(r.left)
 	}

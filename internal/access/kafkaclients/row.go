@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"edged/record"
@@ -18,7 +19,8 @@ const (
 	redirectWatched = time.Minute
 )
 
-// Row is one client on one node. Any goroutine may call its methods. Wrote, Read and Failed never allocate.
+// Row is one client on one node. Any goroutine may call its methods. Wrote, Read, Failed and Succeeded never
+// allocate.
 type Row struct {
 	key Key
 
@@ -26,12 +28,18 @@ type Row struct {
 	connections int32
 	since, left time.Time
 
+	// awaitsRetry is true while a success may end lastError. It spares each partition of each request the lock.
+	awaitsRetry atomic.Bool
+
 	mu            sync.Mutex
 	software      string
 	groups        []string // The latest group comes last.
 	writes, reads topics
 	lastError     series
 	redirect      series
+	// coordinated has the time of the last success of each request to a coordinator, or for one. A client repeats
+	// such a request at another node.
+	coordinated map[string]time.Time
 }
 
 // Failure is an error that a client was sent.
@@ -45,6 +53,8 @@ type Failure struct {
 	// Leader leads the partition in Epoch, if the error is a redirect. Otherwise Leader is 0.
 	Leader record.NodeID `json:"leader,omitempty"`
 	Epoch  record.Epoch  `json:"-"`
+	// IsRetried is true if clients repeat the request after this code.
+	IsRetried bool `json:"-"`
 }
 
 // NoPartition is the Partition of a Failure that is not about a partition.
@@ -116,9 +126,34 @@ func (r *Row) Failed(f Failure, now time.Time) {
 	defer r.mu.Unlock()
 	isSameError := f.Code == r.lastError.Code && now.Sub(r.lastError.last) <= Kept
 	r.lastError.add(f, isSameError, now)
+	r.awaitsRetry.Store(f.IsRetried)
 	if f.Leader != 0 {
 		r.watchRedirect(f, now)
 	}
+}
+
+// Succeeded ends the last error, if the client was to retry this request for this topic and partition.
+func (r *Row) Succeeded(request, topic string, partition int32) {
+	if !r.awaitsRetry.Load() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e := &r.lastError
+	if e.IsRetried && e.Request == request && e.Topic == topic && e.Partition == partition {
+		*e = series{}
+		r.awaitsRetry.Store(false)
+	}
+}
+
+// Coordinated notes the success of a request about a group or a transaction. The caller bounds the kinds of requests.
+func (r *Row) Coordinated(request string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.coordinated == nil {
+		r.coordinated = map[string]time.Time{}
+	}
+	r.coordinated[request] = now
 }
 
 // watchRedirect follows the redirects for one partition. When a node stops, a sound client gets a redirect for each of

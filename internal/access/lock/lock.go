@@ -120,6 +120,8 @@ type Node struct {
 type Cluster struct {
 	HasUsers bool   `json:"has_users"`
 	Nodes    []Node `json:"nodes"`
+	// UsersWithheld is true if the client that has asked may not list the users. Its attempt would count as a refusal.
+	UsersWithheld bool `json:"users_withheld,omitempty"`
 }
 
 // Describe asks all nodes what they require.

@@ -109,6 +109,7 @@ func OfBatch(topic string, partition int32, err error) Cause {
 		named = topic
 	}
 	cause := Cause{Kind: Limit}
+	badLZ4, isBadLZ4 := errors.AsType[*record.LZ4Error](err)
 	switch {
 	case errors.Is(err, record.ErrTooLarge):
 		cause.Advice = adviseBatchSize(named, err)
@@ -124,6 +125,11 @@ func OfBatch(topic string, partition int32, err error) Cause {
 	case errors.Is(err, record.ErrInvalidRequest) && strings.Contains(err.Error(), "has no key"):
 		cause.Kind = Malformed
 		cause.Advice = "Give each record a key, because a compacted topic keeps the newest record of each key."
+	case isBadLZ4:
+		err = badLZ4
+		cause.Kind = Malformed
+		cause.Advice = "Let the client compress with gzip, snappy or zstd, or give it a codec for lz4 that writes " +
+			"one frame of independent blocks."
 	case !errors.Is(err, record.ErrLimit):
 		return Cause{}
 	}
