@@ -134,7 +134,6 @@ func TestProduced_aReaderOfTheStateLogFindsAFreshValue(t *testing.T) {
 		for node, n := range w.nodes {
 			topic := fmt.Sprint("door/", node)
 			must(t, w.produceRetained(map[string]string{topic: "open"}))
-			time.Sleep(100 * time.Millisecond)
 			n.server.Flush(context.Background(), mqtt.StateTopic)
 			if !w.stateLogNames(topic) {
 				t.Errorf("node %d has not stored %s", node, topic)
@@ -146,5 +145,6 @@ func TestProduced_aReaderOfTheStateLogFindsAFreshValue(t *testing.T) {
 func (w *liveWorld) stateLogNames(topic string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.stateLog().batches, func(b record.Batch) bool { return bytes.Contains(b, []byte(topic)) })
+	namesTopic := func(b record.Batch) bool { return bytes.Contains(b, []byte(topic)) }
+	return slices.ContainsFunc(w.stateLog().batches, namesTopic)
 }

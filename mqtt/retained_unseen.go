@@ -156,7 +156,8 @@ func (s *Server) readUnseen(ctx context.Context) error {
 		read := decodedRange{Position: from, next: end}
 		if from.Offset < end {
 			var err error
-			if read, err = s.reader.read(ctx, from); err != nil {
+			read, err = s.reader.read(ctx, from)
+			if err != nil {
 				return err
 			}
 		}

@@ -247,7 +247,9 @@ func (w *fakeWorld) world() story.World {
 		},
 	}
 	if w.newFormat.Load() { // The first format has no marks.
-		world.Produce = func(topic, payload string) error { return w.produceRetained(map[string]string{topic: payload}) }
+		world.Produce = func(topic, payload string) error {
+			return w.produceRetained(map[string]string{topic: payload})
+		}
 	}
 	if w.faults {
 		world.Faults = append(world.Faults,
