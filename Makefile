@@ -158,6 +158,10 @@ define lint_since
 	done; exit $$code
 endef
 
+.PHONY: format
+format: ## format all Go files
+	gofmt -w .
+
 .PHONY: lint lint-faults lint-plain
 lint: lint-faults lint-plain ## run golangci-lint on new code, for faults and for plain code
 lint-faults: go-ready $(linter)
@@ -195,10 +199,6 @@ release-check: ## run every rig that CI leaves out, and print a table; continues
 .PHONY: env
 env: ## print make's flags for a shell: eval "$(make -s env)"
 	@echo "export CGO_ENABLED=$(CGO_ENABLED) GOFLAGS='$(SHARED_FLAGS) -vet=off'$(fetched_go:%= GOTOOLCHAIN=%)"
-
-.PHONY: format
-format: ## format all Go files
-	gofmt -w .
 
 .PHONY: arrows
 arrows: ## check which package imports which

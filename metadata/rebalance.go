@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/brief"
 	"edged/record"
 )
 
@@ -289,10 +290,7 @@ func Drain(p *Picture, node record.NodeID, u Usage) ([]Move, error) {
 
 func errMisfits(node string, reasons []string) error {
 	const most = 5
-	text := strings.Join(reasons[:min(len(reasons), most)], "; ")
-	if len(reasons) > most {
-		text += fmt.Sprintf("; and %d more", len(reasons)-most)
-	}
+	text := strings.Join(brief.Capped(reasons, most), "; ")
 	return &record.Error{Code: record.ErrRefused.Code, Message: fmt.Sprintf(
 		"node %s cannot be drained: %s. Add or start a node, free space, or lower the replication with `edgectl topic alter`", node, text)}
 }

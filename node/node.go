@@ -20,6 +20,7 @@ import (
 	"edged/gossip"
 	"edged/internal/access/pairer"
 	"edged/internal/access/users"
+	"edged/internal/base/atomicfile"
 	"edged/internal/base/late"
 	"edged/internal/cloud/bridges"
 	"edged/internal/cloud/uplink"
@@ -427,19 +428,8 @@ func (n *Node) writeAddresses() error {
 		return err
 	}
 	path := filepath.Join(n.cfg.DataDir, "addresses.json")
-	draft, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = draft.Write(append(b, '\n'))
-	err = errors.Join(err, draft.Chmod(0o644), draft.Sync(), draft.Close())
-	if err == nil {
-		err = os.Rename(draft.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(draft.Name()) // The next start replaces a draft that stays.
-	}
-	return err
+	how := atomicfile.Options{Mode: 0o644, Durability: atomicfile.Whole, Draft: path + ".new"}
+	return atomicfile.Replace(path, append(b, '\n'), how)
 }
 
 // identity returns what other nodes get to know of this one.

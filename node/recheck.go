@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"edged/internal/base/brief"
 	"edged/node/board"
 	"edged/rights"
 )
@@ -79,8 +80,6 @@ const maxNamedClients = 3
 // endedText is the event for the connections that were closed for one cause. clients has an entry for each connection.
 func endedText(cause string, clients []string) string {
 	names := slices.Compact(slices.Sorted(slices.Values(clients)))
-	if more := len(names) - maxNamedClients; more > 0 {
-		names = append(names[:maxNamedClients], fmt.Sprintf("and %d more", more))
-	}
+	names = brief.Capped(names, maxNamedClients)
 	return fmt.Sprintf("connections were ended because %s: %d, of %s", cause, len(clients), strings.Join(names, ", "))
 }

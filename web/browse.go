@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"net/http"
 	"time"
-	"unicode/utf8"
 
 	"edged/client"
+	"edged/internal/base/brief"
 	"edged/internal/history/keys"
 	"edged/record"
 	"edged/rights"
@@ -214,7 +214,7 @@ func (b *browser) beginRecords() {
 // writeSized writes a record with the size of its value, and with at most so many bytes of that value.
 func (b *browser) writeSized(m *client.Message, most int) {
 	b.printf(`{"size":%d,"record":`, len(m.Value))
-	m.Value = beginningOf(m.Value, most)
+	m.Value = brief.Start(m.Value, most)
 	b.writeRecord(m)
 	b.printf("}")
 }
@@ -246,16 +246,4 @@ func (b *browser) place(leftOlder bool) {
 		}
 		b.page.Older = b.page.Older || b.page.From[p] > b.logStarts[p]
 	}
-}
-
-// beginningOf cuts a value between two characters, so that text stays text.
-func beginningOf(value []byte, most int) []byte {
-	if len(value) <= most {
-		return value
-	}
-	end := most
-	for end > most-utf8.UTFMax && !utf8.RuneStart(value[end]) {
-		end--
-	}
-	return value[:end]
 }

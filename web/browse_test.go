@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"edged/internal/base/brief"
 )
 
 func FuzzPageRequest(f *testing.F) {
@@ -21,7 +23,7 @@ func FuzzPageRequest(f *testing.F) {
 }
 
 func TestBeginningOf_keepsTextAsText(t *testing.T) {
-	got := beginningOf([]byte(strings.Repeat("€", pageValueBytes)), pageValueBytes)
+	got := brief.Start([]byte(strings.Repeat("€", pageValueBytes)), pageValueBytes)
 	if len(got) != pageValueBytes-1 || !utf8.Valid(got) {
 		t.Errorf("it has %d bytes", len(got))
 	}

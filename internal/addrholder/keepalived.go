@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"edged/internal/base/atomicfile"
 )
 
 // configText has the path of the rank's file, the interface, the router id and the address. With advert_int 0.5 the
@@ -65,10 +67,8 @@ func (f files) path(name string) string { return filepath.Join(string(f), name) 
 
 // setRank replaces the file that keepalived watches.
 func (f files) setRank(r rank) error {
-	if err := os.WriteFile(f.path("rank.new"), fmt.Appendf(nil, "%d\n", r), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(f.path("rank.new"), f.path("rank"))
+	how := atomicfile.Options{Mode: 0o600, Durability: atomicfile.Unsynced, Draft: f.path("rank.new")}
+	return atomicfile.Replace(f.path("rank"), fmt.Appendf(nil, "%d\n", r), how)
 }
 
 // prepare writes the configuration, and returns the arguments of keepalived. The machine starts without a rank.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/brief"
 	"edged/rights"
 )
 
@@ -42,14 +43,11 @@ const maxListed = 6
 
 // List joins the first items, and counts the others.
 func List[T any](items []T, text func(T) string) string {
-	var texts []string
-	for _, item := range items[:min(len(items), maxListed)] {
-		texts = append(texts, text(item))
+	texts := make([]string, len(items)) // Only the first are named.
+	for i, item := range items[:min(len(items), maxListed)] {
+		texts[i] = text(item)
 	}
-	if more := len(items) - maxListed; more > 0 {
-		texts = append(texts, fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(texts, ", ")
+	return strings.Join(brief.Capped(texts, maxListed), ", ")
 }
 
 // Quote quotes the start of a name that a user chose.

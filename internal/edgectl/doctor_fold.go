@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/base/brief"
 	"edged/internal/base/finding"
 	"edged/units"
 )
@@ -228,7 +229,7 @@ func (fo folder) listOf(nodes []string) string {
 	case len(others) <= maxNamed:
 		return "all nodes but " + strings.Join(others, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(nodes[:maxNamed], ", "), len(nodes)-maxNamed)
+	return brief.Some(nodes, maxNamed)
 }
 
 // standingOut returns the nodes that are in far more troubles than the others, sorted.

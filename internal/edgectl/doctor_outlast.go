@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"edged/client"
 	"edged/metadata"
@@ -44,10 +43,7 @@ func moreReplicas(o wire.Outlasts, topics []wire.Topic) string {
 	if len(short) == 0 {
 		return fmt.Sprintf("%s; for each topic that has fewer, an admin types: %s TOPIC", gain, command)
 	}
-	named := strings.Join(short[:min(len(short), mostNamed)], ", ")
-	if more := len(short) - mostNamed; more > 0 {
-		named += fmt.Sprintf(" and %d more", more)
-	}
+	named := some(short)
 	return fmt.Sprintf("%s; these have fewer: %s; for each, type as for the first: %s %s",
 		gain, named, command, short[0])
 }

@@ -2,8 +2,6 @@ package edgectl
 
 import (
 	"context"
-	"fmt"
-	"strings"
 
 	"edged/client"
 	"edged/metadata"
@@ -39,10 +37,7 @@ func singleReplicas(md wire.Metadata) (text, do string) {
 	if nodes < 2 || topics == nil {
 		return "", ""
 	}
-	named := strings.Join(topics[:min(len(topics), mostNamed)], ", ")
-	if more := len(topics) - mostNamed; more > 0 {
-		named += fmt.Sprintf(" and %d more", more)
-	}
+	named := some(topics)
 	return "these topics are fixed at one replica, so one lost card loses their records: " + named,
 		"to let each grow with the cluster, type: edgectl topic alter --replication auto " + topics[0]
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/client"
+	"edged/internal/base/brief"
 	"edged/internal/mqtt/mosquitto"
 	"edged/record"
 	wiremqtt "edged/transport/mqtt"
@@ -178,9 +179,7 @@ func importDB(c *cli.Context, cl client.Admin, path string, bridges map[string]s
 	})
 	im.result.Refusals = []string{}
 	for _, r := range im.refusals {
-		if r.count > 1 {
-			r.first += fmt.Sprintf(" and %d more", r.count-1)
-		}
+		r.first = brief.AndMore(r.first, int(r.count)-1)
 		im.result.Refusals = append(im.result.Refusals, r.first+": "+r.reason)
 	}
 	return im.result, err

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"edged/charset"
+	"edged/internal/base/atomicfile"
 	"edged/internal/mqtt/mosquitto"
 	"edged/node/config"
 )
@@ -163,20 +164,6 @@ func (f *nodeFiles) saveJournal(j *mosquitto.Journal) error {
 
 // replaceFile writes a file atomically and durably.
 func replaceFile(path string, data []byte, mode fileMode) error {
-	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path))
-	if err != nil {
-		return err
-	}
-	_, err = tmp.Write(data)
-	if err = errors.Join(err, tmp.Chown(mode.uid, mode.gid), tmp.Chmod(mode.perm), tmp.Sync(), tmp.Close()); err == nil {
-		err = os.Rename(tmp.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(tmp.Name()))
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	owner := &atomicfile.Owner{UID: mode.uid, GID: mode.gid}
+	return atomicfile.Replace(path, data, atomicfile.Options{Mode: mode.perm, Owner: owner})
 }

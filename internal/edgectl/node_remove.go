@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"edged/client"
+	"edged/internal/base/brief"
 	"edged/internal/base/quorum"
 	"edged/internal/data/stranded"
 	"edged/record"
@@ -260,10 +261,4 @@ func (cost removalCost) lines(node string) (lines []string) {
 }
 
 // some lists the first names, and counts the others.
-func some(names []string) string {
-	text := strings.Join(names[:min(len(names), mostNamed)], ", ")
-	if more := len(names) - mostNamed; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
+func some(names []string) string { return brief.Some(names, mostNamed) }

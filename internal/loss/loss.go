@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"edged/internal/base/brief"
 	"edged/internal/base/subject"
 	"edged/units"
 )
@@ -82,7 +83,7 @@ const maxText = 256
 
 func clip(s string) string {
 	if len(s) > maxText {
-		s = s[:maxText] + "…"
+		s = brief.Start(s, maxText) + "…"
 	}
 	return strings.ToValidUTF8(s, "")
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/brief"
 	"edged/internal/base/subject"
 	"edged/internal/env"
 )
@@ -134,7 +135,7 @@ func (l *EventLog) Add(kind, text string) { l.AddAbout(kind, text, subjectsOf(ki
 func (l *EventLog) AddAbout(kind, text string, about *subject.Set) {
 	text = l.withNodeName(text)
 	if len(text) > maxEventText {
-		text = strings.ToValidUTF8(text[:maxEventText-len("…")], "") + "…"
+		text = strings.ToValidUTF8(brief.Start(text, maxEventText-len("…")), "") + "…"
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"edged/internal/base/brief"
 	"edged/internal/base/finding"
 )
 
@@ -44,10 +45,7 @@ const maxJoinErrors = 3
 // withJoinErrors appends the current join errors to a status line, and logs them if a warning is due.
 func (j *Joiner) withJoinErrors(text string, joinErrors []string) string {
 	lines := slices.Concat(joinErrors, j.gossip.Troubles())
-	summary := strings.Join(lines[:min(len(lines), maxJoinErrors)], "; ")
-	if more := len(lines) - maxJoinErrors; more > 0 {
-		summary += fmt.Sprintf("; and %d more", more)
-	}
+	summary := strings.Join(brief.Capped(lines, maxJoinErrors), "; ")
 	if j.warnings.due(summary != "") {
 		j.Logger.Warn("this node cannot join: " + summary)
 	}

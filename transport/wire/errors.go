@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"edged/internal/base/brief"
 	"edged/record"
 )
 
@@ -96,6 +97,6 @@ func (w *walker) faultField(e *record.Error, nl *record.NotLeaderError) {
 
 // shorten cuts a message to what goes on the wire: one line of valid text.
 func shorten(s string) string {
-	s = s[:min(len(s), maxErrorMessage)]
+	s = brief.Start(s, maxErrorMessage)
 	return strings.ReplaceAll(strings.ToValidUTF8(s, ""), "\n", "; ")
 }

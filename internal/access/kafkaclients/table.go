@@ -5,7 +5,8 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
+
+	"edged/internal/base/brief"
 )
 
 const (
@@ -119,13 +120,4 @@ func (t *Table) mostDispensable() int {
 }
 
 // cut returns the start of a name, without a copy. It splits no character of UTF-8.
-func cut(name string) string {
-	if len(name) <= maxNameBytes {
-		return name
-	}
-	end := maxNameBytes
-	for end > maxNameBytes-utf8.UTFMax && !utf8.RuneStart(name[end]) {
-		end--
-	}
-	return name[:end]
-}
+func cut(name string) string { return brief.Start(name, maxNameBytes) }

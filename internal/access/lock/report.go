@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
+
+	"edged/internal/base/brief"
 )
 
 // maxNamed bounds the nodes or ports that one text lists.
@@ -91,9 +92,4 @@ func distinct(ports []nodePort, property func(nodePort) string) (values []string
 }
 
 // list joins the first items with commas, and counts the others.
-func list(items []string) string {
-	if len(items) <= maxNamed {
-		return strings.Join(items, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(items[:maxNamed], ", "), len(items)-maxNamed)
-}
+func list(items []string) string { return brief.Some(items, maxNamed) }

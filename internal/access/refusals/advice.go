@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"edged/internal/base/brief"
 )
 
 // plainName matches a name that means only itself to a shell, to edgectl and in a rule. A reason quotes 80 characters
@@ -44,10 +46,7 @@ func namesIn(cert *x509.Certificate) string {
 	if len(names) == 0 {
 		return fmt.Sprintf("only the common name %.80q", cert.Subject.CommonName)
 	}
-	if more := len(names) - maxCertificateNames; more > 0 {
-		names = append(names[:maxCertificateNames], fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(brief.Capped(names, maxCertificateNames), ", ")
 }
 
 // isIssuedBy reports whether a certificate names one of the authorities as its issuer. It checks no signature, because

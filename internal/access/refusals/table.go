@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"edged/internal/base/brief"
 )
 
 const (
@@ -143,7 +145,7 @@ func networkOf(address string) string {
 func cut(text string, limit int) string {
 	const more = "…"
 	if len(text) > limit {
-		text = text[:limit-len(more)] + more
+		text = brief.Start(text, limit-len(more)) + more
 	}
 	return strings.Clone(strings.ToValidUTF8(text, "?"))
 }

@@ -9,6 +9,7 @@ import (
 
 	"edged/internal/access/userbatch"
 	"edged/internal/admin"
+	"edged/internal/base/brief"
 	"edged/metadata"
 	"edged/record"
 	"edged/rights"
@@ -70,9 +71,5 @@ func batchAuditLine(users []rights.User) string {
 	for _, u := range users[:min(len(users), maxAuditedNames)] {
 		names = append(names, strconv.Quote(u.Name))
 	}
-	line := "added user " + strings.Join(names, ", ")
-	if unnamed := len(users) - len(names); unnamed > 0 {
-		line += fmt.Sprintf(" and %d more", unnamed)
-	}
-	return line
+	return "added user " + brief.AndMore(strings.Join(names, ", "), len(users)-len(names))
 }

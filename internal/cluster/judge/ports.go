@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/brief"
 	"edged/internal/base/nodename"
 	"edged/transport/wire"
 )
@@ -51,9 +52,7 @@ func OpenPorts(nodes []wire.NodeDescription) (text, do string) {
 	if closedName == "" || len(open) == 0 {
 		return "", ""
 	}
-	if len(open) > maxPortsNamed {
-		open = append(open[:maxPortsNamed], fmt.Sprintf("%d more", len(open)-maxPortsNamed))
-	}
+	open = brief.Counted(open, maxPortsNamed)
 	const format = "%s needs a %s, but anyone can read and write the same records without one by %s"
 	if closed.Certificate {
 		do = "to require certificates on every node, type: sudo edgectl cert require cert"

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/brief"
 	"edged/internal/base/quorum"
 	"edged/record"
 	"edged/transport/wire"
@@ -202,9 +203,7 @@ func Are(names []string, state string) string {
 	if len(names) == 1 {
 		return names[0] + " is " + state
 	}
-	if more := len(names) - mostNamed; more > 0 {
-		names = append(names[:mostNamed], fmt.Sprintf("%d more", more))
-	}
+	names = brief.Counted(names, mostNamed)
 	last := len(names) - 1
 	return fmt.Sprintf("%s and %s are %s", strings.Join(names[:last], ", "), names[last], state)
 }

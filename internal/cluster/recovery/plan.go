@@ -2,11 +2,11 @@ package recovery
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"edged/consumergroup"
+	"edged/internal/base/brief"
 	"edged/internal/base/quorum"
 	"edged/internal/cluster/resync"
 	"edged/metadata"
@@ -251,9 +251,7 @@ func (s *survey) describe(lost []record.NodeID, rescues []rescue) wire.RecoverPl
 			"Check topics, users and rules: removed users and old passwords may be valid again, and the last messages may be delivered again.")
 	}
 	if _, names := s.pauses(rescues); len(names) > 0 {
-		if more := len(names) - mostPausesNamed; more > 0 {
-			names = append(names[:mostPausesNamed], fmt.Sprintf("%d more", more))
-		}
+		names = brief.Counted(names, mostPausesNamed)
 		plan.Warnings = append(plan.Warnings, "The recovery pauses "+strings.Join(names, ", ")+". Their checkpoints may be old, so they "+
 			"could repeat messages and commands. To skip those, run `edgectl upstream reset`. Then run `edgectl upstream resume`.")
 	}

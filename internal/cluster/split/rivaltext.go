@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/brief"
 	"edged/internal/base/finding"
 	"edged/internal/base/shell"
 	"edged/internal/data/stranded"
@@ -65,15 +66,13 @@ func (m Member) text() string {
 // String returns the role of a side with its nodes.
 func (s side) String() string {
 	var nodes []string
-	for _, m := range s.Members[:min(len(s.Members), maxNamed)] {
+	for _, m := range s.Members {
 		if m.Node == s.Node {
 			m = s.Member
 		}
 		nodes = append(nodes, m.text())
 	}
-	if more := len(s.Members) - maxNamed; more > 0 {
-		nodes = append(nodes, fmt.Sprintf("%d more", more))
-	}
+	nodes = brief.Counted(nodes, maxNamed)
 	if len(nodes) == 0 {
 		nodes = []string{s.Member.text()}
 	}

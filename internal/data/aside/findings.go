@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"edged/internal/base/brief"
 	"edged/internal/base/finding"
 	"edged/internal/base/shell"
 	"edged/units"
@@ -14,10 +15,7 @@ const mostTopicsNamed = 5
 
 // TopicsText lists the first topics of a finding, and counts the others.
 func TopicsText(topics []string) string {
-	if more := len(topics) - mostTopicsNamed; more > 0 {
-		return fmt.Sprintf("%s, %d more", strings.Join(topics[:mostTopicsNamed], ", "), more)
-	}
-	return strings.Join(topics, ", ")
+	return strings.Join(brief.Counted(topics, mostTopicsNamed), ", ")
 }
 
 // Findings reports the records that put-back has yet to write, and those that it has skipped. node is the name of the

@@ -4,11 +4,11 @@ package aside
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
 
+	"edged/internal/base/atomicfile"
 	"edged/internal/env"
 )
 
@@ -22,29 +22,13 @@ func saveForOwner[T any](file env.File[T], dir env.Dir, value T) error {
 	if err != nil {
 		return err
 	}
-	parent, err := os.Open(dir.Path)
+	info, err := os.Stat(dir.Path)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = parent.Close() }() // Sync reports the errors.
-	info, err := parent.Stat()
-	if err != nil {
-		return err
-	}
-	draft, err := os.CreateTemp(dir.Path, ".draft-")
-	if err != nil {
-		return err
-	}
+	how := atomicfile.Options{Mode: 0o600}
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok {
-		_ = draft.Chown(int(owner.Uid), int(owner.Gid)) // A file system without owners may refuse.
+		how.Owner = &atomicfile.Owner{UID: int(owner.Uid), GID: int(owner.Gid), IsOptional: true}
 	}
-	_, err = draft.Write(content)
-	err = errors.Join(err, draft.Sync(), draft.Close())
-	if err == nil {
-		err = os.Rename(draft.Name(), filepath.Join(dir.Path, file.Name))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(draft.Name()))
-	}
-	return parent.Sync()
+	return atomicfile.Replace(filepath.Join(dir.Path, file.Name), content, how)
 }

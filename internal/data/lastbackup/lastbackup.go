@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"edged/internal/admin"
+	"edged/internal/base/brief"
 	"edged/internal/env"
 )
 
@@ -186,5 +187,5 @@ func remove(err error) error {
 }
 
 func shortened(text string, maxBytes int) string {
-	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "")
+	return strings.ToValidUTF8(brief.Start(text, maxBytes), "")
 }

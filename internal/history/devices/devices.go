@@ -32,6 +32,7 @@ import (
 	"strings"
 
 	"edged/internal/admin"
+	"edged/internal/base/brief"
 	"edged/internal/history/choices"
 )
 
@@ -207,11 +208,9 @@ func sentenceFor(dead []Device) string {
 		return fmt.Sprintf("1 %s is %s: %s.", first.Kind(), first.Alarm(), first.Name)
 	}
 	var names []string
-	for _, d := range dead[:min(len(dead), maxNamed)] {
+	for _, d := range dead {
 		names = append(names, d.Name)
 	}
-	if len(dead) > maxNamed {
-		names = append(names, fmt.Sprintf("and %d more", len(dead)-maxNamed))
-	}
+	names = brief.Capped(names, maxNamed)
 	return fmt.Sprintf("%d %ss are %s: %s.", len(dead), first.Kind(), first.Alarm(), strings.Join(names, ", "))
 }

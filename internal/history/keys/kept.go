@@ -2,14 +2,16 @@ package keys
 
 import (
 	"context"
-	"edged/internal/logs"
-	"edged/record"
 	"encoding/hex"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"edged/internal/base/atomicfile"
+	"edged/internal/logs"
+	"edged/record"
 
 	"edged/transport/wire"
 )
@@ -80,8 +82,9 @@ func (l *Last) save(id tableID, c *cached, a asking) {
 	c.table.unsaved = 0
 	saved, path := checkpoint{l.cfg.Node, a.req.Topic, id.topicID, c.asked, c.table}, l.path(id.topicID)
 	// There is no fsync: after a power cut the CRC tells whether the file is whole.
-	if os.MkdirAll(l.cfg.Dir, 0o700) != nil || os.WriteFile(path+".new", saved.encode(), 0o600) != nil || os.Rename(path+".new", path) != nil {
-		_ = os.Remove(path + ".new")
+	if os.MkdirAll(l.cfg.Dir, 0o700) == nil {
+		how := atomicfile.Options{Mode: 0o600, Durability: atomicfile.Unsynced, Draft: path + ".new"}
+		_ = atomicfile.Replace(path, saved.encode(), how) // The next start reads the log instead.
 	}
 	paths := l.kept()
 	for _, path := range paths[min(maxKept, len(paths)):] {
