@@ -148,3 +148,15 @@ func (w *liveWorld) stateLogNames(topic string) bool {
 	namesTopic := func(b record.Batch) bool { return bytes.Contains(b, []byte(topic)) }
 	return slices.ContainsFunc(w.stateLog().batches, namesTopic)
 }
+
+func TestProduced_aStopStoresAFreshValue(t *testing.T) {
+	withRetainedLimits(t, 1, serving.RetainedLimits{}, func(w *liveWorld) {
+		w.connect(0, "first")
+		must(t, w.produceRetained(map[string]string{"door": "open"}))
+		time.Sleep(time.Second)
+		w.nodes[0].server.Close()
+		if !w.stateLogNames("door") {
+			t.Error("the value is only in the log topic")
+		}
+	})
+}

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"edged/internal/mqtt/mqttmsg"
@@ -20,6 +21,8 @@ import (
 const (
 	// allSeen is tail.unseen while the view lacks nothing.
 	allSeen = mqttmsg.EndOfLog
+	// unseenTimeout bounds a reader's wait for the view. A subscriber's pings get no answer meanwhile.
+	unseenTimeout = 20 * time.Second
 	// maxUnmarked bounds the records that a start reads of a partition without a mark, unless MQTT is new.
 	maxUnmarked = 10_000
 )
@@ -122,14 +125,38 @@ func (s *Server) makeRoomInView(ctx context.Context) bool {
 	return s.hub.waitUntil(ctx, s.hub.retained.IsHalfFree) == nil
 }
 
-// awaitUnseen gives the view a moment to get the retained messages of a burst, so that a reader gets no older values.
+// awaitUnseen waits until the view has been shown what the tails have read so far. A subscriber would otherwise get a
+// replaced value, and no correction.
 func (h *hub) awaitUnseen(ctx context.Context) {
-	if !h.hasUnseen() || h.srv.outage(statePartition) != nil {
+	ends := map[*tail]record.Offset{}
+	h.mu.Lock()
+	h.eachMappedTail(func(tl *tail, _ mqttsession.Counter) {
+		if end := tl.committedEnd(); tl.unseen < end {
+			ends[tl] = end
+		}
+	})
+	h.mu.Unlock()
+	if len(ends) == 0 || h.srv.outage(statePartition) != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	ctx, cancel := context.WithTimeout(ctx, unseenTimeout)
 	defer cancel()
-	_ = h.waitUntil(ctx, func() bool { return h.tailWithUnseen() == nil }) // The reader gets what there is.
+	_ = h.waitUntil(ctx, func() bool { // After a timeout the reader gets what there is.
+		maps.DeleteFunc(ends, func(tl *tail, end record.Offset) bool {
+			return tl.unseen >= end || h.tailOf(tl.TopicPartition) != tl
+		})
+		return len(ends) == 0
+	})
+}
+
+// storeProduced writes the values of Kafka clients and edgectl before a stop. Release 0.11 would not find them behind
+// a mark.
+func (s *Server) storeProduced(ctx context.Context) {
+	if s.outage(statePartition) != nil {
+		return
+	}
+	s.janitor.adoptAtOnce(ctx)
+	_ = s.hub.waitUntil(ctx, func() bool { return s.janitor.sweeping == 0 }) // The next start finds the rest.
 }
 
 func (h *hub) hasUnseen() bool {

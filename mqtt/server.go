@@ -463,6 +463,7 @@ func (s *Server) Close() {
 	})
 	s.appender.drain(ctx, nil)
 	s.retainer.drain(ctx)
+	s.storeProduced(ctx)
 	s.awaitHangUps(ctx, func(*conn) bool { return true })
 	s.cancel()
 	s.appender.close()

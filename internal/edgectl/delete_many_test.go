@@ -269,6 +269,7 @@ func TestGroupDelete_keepsTheGroupsOfRelease011(t *testing.T) {
 	ageOf := func(context.Context, string) (*time.Duration, error) { return new(100 * time.Hour), nil }
 	serveJunk(t, &junkBroker{calls: []admin.Handler{lag.CommitAgeHandler(ageOf)}}, "g")
 	wantDeleted(t, "group delete --older-than 3d --yes")
+	wantExit(t, "group delete --older-than 3d --yes", 0, "the coordinator runs an older release")
 	g := edgectlJSON[deletionResult[idleGroup]](t, "group delete --pattern g --yes").Selected[0]
 	if g.LastCommit.IsZero() {
 		t.Errorf("the last commit is not shown: %+v", g)

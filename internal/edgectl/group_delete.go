@@ -84,7 +84,7 @@ func (s nameSelection) groupDeletion(c *cli.Context, cl client.Admin, groups []*
 		kind: "group", table: newTable("GROUP", "TYPE", "LAST COMMIT", "LAST MEMBER"), atOnce: maxConcurrentRequests,
 		remove: func(ctx context.Context, name string) error { return s.removeGroup(ctx, cl, name) },
 	}
-	var withoutClock, unknownAge, withNewerCommit, withRecentMember int
+	var withoutClock, atOlderNode, unknownAge, withNewerCommit, withRecentMember int
 	for _, g := range groups {
 		switch unused := g.ages.Unused(); {
 		case s.selectsAge(unused):
@@ -98,12 +98,15 @@ func (s nameSelection) groupDeletion(c *cli.Context, cl client.Admin, groups []*
 			withRecentMember++
 		case g.ages.LacksClock:
 			withoutClock++
+		case g.ages.Commit != nil:
+			atOlderNode++
 		default:
 			unknownAge++
 		}
 	}
 	noteSkipped(c, withoutClock, "group", " of unknown age, because a node's clock is or was not trusted; "+
 		"see edgectl doctor, or select them without --older-than")
+	noteSkipped(c, atOlderNode, "group", " of unknown age, because the coordinator runs an older release; upgrade it")
 	noteSkipped(c, unknownAge, "group", " of unknown age; select them without --older-than")
 	noteSkipped(c, withRecentMember, "group", " with a member within that time")
 	if s.pattern == nil {
