@@ -19,7 +19,17 @@ import (
 //	v7: static members
 //	v8: flexible
 //	v9: the generation may be a member epoch
-func init() { register(0, 9, (*call).offsetCommit, requiresGroups) }
+func init() {
+	register(0, 9, (*call).offsetCommit, ofMember, toCoordinator(
+		func(r *kmsg.OffsetCommitRequest) string { return r.Group },
+		func(r *kmsg.OffsetCommitResponse) int16 {
+			if len(r.Topics) == 0 || len(r.Topics[0].Partitions) == 0 {
+				return 0
+			}
+			return r.Topics[0].Partitions[0].ErrorCode
+		},
+	))
+}
 
 func (q *call) offsetCommit(req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)

@@ -20,7 +20,42 @@ import (
 //	v7: require stable: a partition has an error while an open transaction holds an offset for it
 //	v8: many groups
 //	v9: a member with the consumer protocol names itself and its epoch
-func init() { register(0, 9, (*call).offsetFetch, requiresGroups) }
+func init() {
+	register(0, 9, (*call).offsetFetch, toCoordinators(groupsToFetch, fetchOnly, joinFetched, firstFetchCode))
+}
+
+func groupsToFetch(r *kmsg.OffsetFetchRequest) []string {
+	if r.Version < 8 {
+		return []string{r.Group}
+	}
+	names := make([]string, len(r.Groups))
+	for i, g := range r.Groups {
+		names[i] = g.Group
+	}
+	return names
+}
+
+func fetchOnly(r *kmsg.OffsetFetchRequest, group string) {
+	all := r.Groups
+	r.Groups = nil
+	for _, g := range all {
+		if g.Group == group {
+			r.Groups = []kmsg.OffsetFetchRequestGroup{g}
+		}
+	}
+}
+
+func joinFetched(all, one *kmsg.OffsetFetchResponse) { all.Groups = append(all.Groups, one.Groups...) }
+
+func firstFetchCode(r *kmsg.OffsetFetchResponse) int16 {
+	switch {
+	case len(r.Groups) > 0:
+		return r.Groups[0].ErrorCode
+	case r.ErrorCode == 0 && len(r.Topics) > 0 && len(r.Topics[0].Partitions) > 0: // of the oldest versions
+		return r.Topics[0].Partitions[0].ErrorCode
+	}
+	return r.ErrorCode
+}
 
 func (q *call) offsetFetch(req *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)

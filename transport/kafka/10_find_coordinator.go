@@ -19,7 +19,9 @@ import (
 //	v1: type of the key
 //	v3: flexible
 //	v4: many keys
-func init() { register(0, 5, (*call).findCoordinator, requiresGroups) }
+func init() {
+	register(0, 5, (*call).findCoordinator, namesBrokers, proxiedBy((*call).findCoordinator))
+}
 
 // Types of keys.
 const (

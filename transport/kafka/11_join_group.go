@@ -22,7 +22,12 @@ import (
 //	v7: protocol type in the response
 //	v8: reason
 //	v9: the leader may skip the assignment
-func init() { register(0, 9, (*call).joinGroup, requiresGroups) }
+func init() {
+	register(0, 9, (*call).joinGroup, ofMember, toCoordinator(
+		func(r *kmsg.JoinGroupRequest) string { return r.Group },
+		func(r *kmsg.JoinGroupResponse) int16 { return r.ErrorCode },
+	))
+}
 
 func (q *call) joinGroup(req *kmsg.JoinGroupRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.JoinGroupResponse)

@@ -8,7 +8,12 @@ import (
 //
 //	v3: static members
 //	v4: flexible
-func init() { register(0, 4, (*call).heartbeat, requiresGroups) }
+func init() {
+	register(0, 4, (*call).heartbeat, ofMember, toCoordinator(
+		func(r *kmsg.HeartbeatRequest) string { return r.Group },
+		func(r *kmsg.HeartbeatResponse) int16 { return r.ErrorCode },
+	))
+}
 
 func (q *call) heartbeat(req *kmsg.HeartbeatRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.HeartbeatResponse)

@@ -9,7 +9,12 @@ import (
 //	v3: several members, each with its own error
 //	v4: flexible
 //	v5: reason
-func init() { register(0, 5, (*call).leaveGroup, requiresGroups) }
+func init() {
+	register(0, 5, (*call).leaveGroup, toCoordinator(
+		func(r *kmsg.LeaveGroupRequest) string { return r.Group },
+		func(r *kmsg.LeaveGroupResponse) int16 { return r.ErrorCode },
+	))
+}
 
 func (q *call) leaveGroup(req *kmsg.LeaveGroupRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.LeaveGroupResponse)

@@ -15,7 +15,12 @@ import (
 //	v3: static members
 //	v4: flexible
 //	v5: protocol type and name, which have to match
-func init() { register(0, 5, (*call).syncGroup, requiresGroups) }
+func init() {
+	register(0, 5, (*call).syncGroup, toCoordinator(
+		func(r *kmsg.SyncGroupRequest) string { return r.Group },
+		func(r *kmsg.SyncGroupResponse) int16 { return r.ErrorCode },
+	))
+}
 
 func (q *call) syncGroup(req *kmsg.SyncGroupRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.SyncGroupResponse)

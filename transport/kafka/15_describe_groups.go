@@ -11,7 +11,19 @@ import (
 //	v3: authorized operations
 //	v4: static members
 //	v5: flexible
-func init() { register(0, 5, (*call).describeGroups, requiresGroups) }
+func init() {
+	register(0, 5, (*call).describeGroups, toCoordinators(
+		func(r *kmsg.DescribeGroupsRequest) []string { return distinct(r.Groups) },
+		func(r *kmsg.DescribeGroupsRequest, group string) { r.Groups = []string{group} },
+		func(all, one *kmsg.DescribeGroupsResponse) { all.Groups = append(all.Groups, one.Groups...) },
+		func(r *kmsg.DescribeGroupsResponse) int16 {
+			if len(r.Groups) == 0 {
+				return 0
+			}
+			return r.Groups[0].ErrorCode
+		},
+	))
+}
 
 func (q *call) describeGroups(req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeGroupsResponse)

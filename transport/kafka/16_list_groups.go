@@ -12,7 +12,9 @@ import (
 //	v3: flexible
 //	v4: filter by state
 //	v5: filter by type
-func init() { register(0, 5, (*call).listGroups, requiresGroups) }
+func init() {
+	register(0, 5, (*call).listGroups, proxiedBy((*call).listAllGroups))
+}
 
 // The types of groups.
 const (

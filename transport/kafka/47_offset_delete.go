@@ -7,7 +7,12 @@ import (
 )
 
 // OffsetDelete, key 47, version 0.
-func init() { register(0, 0, (*call).offsetDelete, requiresGroups) }
+func init() {
+	register(0, 0, (*call).offsetDelete, toCoordinator(
+		func(r *kmsg.OffsetDeleteRequest) string { return r.Group },
+		func(r *kmsg.OffsetDeleteResponse) int16 { return r.ErrorCode },
+	))
+}
 
 func (q *call) offsetDelete(req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)

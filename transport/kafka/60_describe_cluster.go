@@ -12,7 +12,7 @@ import (
 // DescribeCluster, key 60, versions 0 to 1. Nodes that live; there are no controllers apart from them.
 //
 //	v1: type of the endpoints
-func init() { register(0, 1, (*call).describeCluster) }
+func init() { register(0, 1, (*call).describeCluster, namesBrokers) }
 
 const (
 	brokerEndpoints     = 1

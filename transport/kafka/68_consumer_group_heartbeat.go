@@ -13,7 +13,10 @@ import (
 //
 //	v1: patterns; the client chooses its member id
 func init() {
-	register(0, 1, (*call).consumerGroupHeartbeat, requiresGroups, requiresFeature(record.ConsumerProtocol))
+	register(0, 1, (*call).consumerGroupHeartbeat, requiresFeature(record.ConsumerProtocol), ofMember, toCoordinator(
+		func(r *kmsg.ConsumerGroupHeartbeatRequest) string { return r.Group },
+		func(r *kmsg.ConsumerGroupHeartbeatResponse) int16 { return r.ErrorCode },
+	))
 }
 
 func (q *call) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {

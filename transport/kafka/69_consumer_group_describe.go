@@ -13,7 +13,17 @@ import (
 //
 //	v1: the type of each member
 func init() {
-	register(0, 1, (*call).consumerGroupDescribe, requiresGroups, requiresFeature(record.ConsumerProtocol))
+	register(0, 1, (*call).consumerGroupDescribe, requiresFeature(record.ConsumerProtocol), toCoordinators(
+		func(r *kmsg.ConsumerGroupDescribeRequest) []string { return distinct(r.Groups) },
+		func(r *kmsg.ConsumerGroupDescribeRequest, group string) { r.Groups = []string{group} },
+		func(all, one *kmsg.ConsumerGroupDescribeResponse) { all.Groups = append(all.Groups, one.Groups...) },
+		func(r *kmsg.ConsumerGroupDescribeResponse) int16 {
+			if len(r.Groups) == 0 {
+				return 0
+			}
+			return r.Groups[0].ErrorCode
+		},
+	))
 }
 
 // memberType is 0 for a classic member, and 1 for one with the consumer protocol.

@@ -13,7 +13,7 @@ import (
 )
 
 // DescribeTopicPartitions, key 75, version 0: Metadata in pages, sorted by topic. No topics means all that the client may see.
-func init() { register(0, 0, (*call).describeTopicPartitions) }
+func init() { register(0, 0, (*call).describeTopicPartitions, namesBrokers) }
 
 // maxPage bounds the partitions of one response, as Kafka's max.request.partition.size.limit does.
 const maxPage = 2000

@@ -39,8 +39,8 @@ func (q *call) list() {
 		}
 	}
 	q.row = c.row
-	if group := memberOf(q.req); group != "" {
-		q.row.Joined(group)
+	if q.api.isOfMember {
+		q.row.Joined(q.api.route.groups(q.req)[0])
 	}
 }
 
@@ -61,21 +61,6 @@ func (c *conn) unlist() {
 	if c.row != nil {
 		c.s.cfg.Clients.Disconnect(c.row, time.Now())
 	}
-}
-
-// memberOf returns the group that a request takes part in, or "". A tool that looks at a group takes no part.
-func memberOf(req kmsg.Request) string {
-	switch r := req.(type) {
-	case *kmsg.JoinGroupRequest:
-		return r.Group
-	case *kmsg.HeartbeatRequest:
-		return r.Group
-	case *kmsg.ConsumerGroupHeartbeatRequest:
-		return r.Group
-	case *kmsg.OffsetCommitRequest:
-		return r.Group
-	}
-	return ""
 }
 
 // listTopic notes the topic of a produce or a fetch, with the result for a partition. A redirect shows too that the
@@ -140,7 +125,7 @@ func (q *call) listingLastAnswer(attempts func() kmsg.Response) kmsg.Response {
 	resp := attempts()
 	q.row = row
 	q.hasFailed.Store(false)
-	if sent := kerr.TypedErrorForCode(cmp.Or(groupCode(resp), firstCode(resp))); sent != nil {
+	if sent := kerr.TypedErrorForCode(cmp.Or(q.api.groupCode(resp), firstCode(resp))); sent != nil {
 		q.listError(sent, nowhere, nil)
 	}
 	return resp

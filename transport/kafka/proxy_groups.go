@@ -17,27 +17,23 @@ import (
 
 // serveProxied answers a request, but no produce, for a client of a proxying listener.
 func (q *call) serveProxied(frame []byte) kmsg.Response {
-	switch q.req.(type) {
-	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.DescribeClusterRequest, *kmsg.DescribeTopicPartitionsRequest:
+	if q.api.namesBrokers {
 		q.conn.names.Store(q.findStickyBroker())
 	}
 	if resp := q.listingLastAnswer(func() kmsg.Response { return q.proxyTransaction(frame) }); resp != nil {
 		return resp
 	}
-	if q.api.groups && !q.api.transactions {
+	switch {
+	case q.api.route != nil:
 		return q.serveGroups(frame)
+	case q.api.proxied != nil:
+		return q.api.proxied(q)
 	}
 	return q.api.serve(q)
 }
 
 func (q *call) serveGroups(frame []byte) kmsg.Response {
-	switch req := q.req.(type) {
-	case *kmsg.ListGroupsRequest:
-		return q.listAllGroups(req)
-	case *kmsg.FindCoordinatorRequest:
-		return q.api.serve(q)
-	}
-	groups := groupsOf(q.req)
+	groups := q.api.route.groups(q.req)
 	if len(groups) != 1 {
 		return q.serveEach(groups)
 	}
@@ -48,7 +44,7 @@ func (q *call) serveGroups(frame []byte) kmsg.Response {
 func (q *call) followGroup(group string, frame []byte) kmsg.Response {
 	for began := time.Now(); ; {
 		resp := q.askCoordinator(group, frame)
-		if !coordinatorMoved(resp) || time.Since(began) > leaderRetryTimeout {
+		if !q.coordinatorMoved(resp) || time.Since(began) > leaderRetryTimeout {
 			return resp
 		}
 		// No coordinator can echo an overlong string, so neither this node nor the client should retry.
@@ -87,8 +83,8 @@ func (q *call) reserveAnswer(bytes int64) error {
 }
 
 // coordinatorMoved reports whether an answer about one group says that another node coordinates it, now or soon.
-func coordinatorMoved(resp kmsg.Response) bool {
-	switch groupCode(resp) {
+func (q *call) coordinatorMoved(resp kmsg.Response) bool {
+	switch q.api.groupCode(resp) {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code:
 		return true
 	case kerr.CoordinatorLoadInProgress.Code:
@@ -99,48 +95,6 @@ func coordinatorMoved(resp kmsg.Response) bool {
 	return false
 }
 
-// groupCode returns the error code of an answer about one group.
-func groupCode(resp kmsg.Response) (code int16) {
-	switch r := resp.(type) {
-	case *kmsg.JoinGroupResponse:
-		code = r.ErrorCode
-	case *kmsg.SyncGroupResponse:
-		code = r.ErrorCode
-	case *kmsg.HeartbeatResponse:
-		code = r.ErrorCode
-	case *kmsg.ConsumerGroupHeartbeatResponse:
-		code = r.ErrorCode
-	case *kmsg.LeaveGroupResponse:
-		code = r.ErrorCode
-	case *kmsg.OffsetDeleteResponse:
-		code = r.ErrorCode
-	case *kmsg.OffsetCommitResponse:
-		if len(r.Topics) > 0 && len(r.Topics[0].Partitions) > 0 {
-			code = r.Topics[0].Partitions[0].ErrorCode
-		}
-	case *kmsg.OffsetFetchResponse:
-		code = r.ErrorCode
-		if len(r.Groups) > 0 {
-			code = r.Groups[0].ErrorCode
-		} else if code == 0 && len(r.Topics) > 0 && len(r.Topics[0].Partitions) > 0 {
-			code = r.Topics[0].Partitions[0].ErrorCode // of the oldest versions
-		}
-	case *kmsg.DescribeGroupsResponse:
-		if len(r.Groups) > 0 {
-			code = r.Groups[0].ErrorCode
-		}
-	case *kmsg.ConsumerGroupDescribeResponse:
-		if len(r.Groups) > 0 {
-			code = r.Groups[0].ErrorCode
-		}
-	case *kmsg.DeleteGroupsResponse:
-		if len(r.Groups) > 0 {
-			code = r.Groups[0].ErrorCode
-		}
-	}
-	return code
-}
-
 // coordinatorElsewhere returns the node that coordinates a group, if it is another one.
 func (q *call) coordinatorElsewhere(group string) (record.NodeID, bool) {
 	ctx, cancel := q.context(0)
@@ -149,48 +103,12 @@ func (q *call) coordinatorElsewhere(group string) (record.NodeID, bool) {
 	return node, err == nil && node != q.conn.broker.Cluster(q.conn.at).Self
 }
 
-// groupsOf returns the groups that a request names.
-func groupsOf(req kmsg.Request) []string {
-	switch r := req.(type) {
-	case *kmsg.JoinGroupRequest:
-		return []string{r.Group}
-	case *kmsg.SyncGroupRequest:
-		return []string{r.Group}
-	case *kmsg.HeartbeatRequest:
-		return []string{r.Group}
-	case *kmsg.ConsumerGroupHeartbeatRequest:
-		return []string{r.Group}
-	case *kmsg.LeaveGroupRequest:
-		return []string{r.Group}
-	case *kmsg.OffsetCommitRequest:
-		return []string{r.Group}
-	case *kmsg.OffsetDeleteRequest:
-		return []string{r.Group}
-	case *kmsg.OffsetFetchRequest:
-		if r.Version < 8 {
-			return []string{r.Group}
-		}
-		names := make([]string, len(r.Groups))
-		for i, g := range r.Groups {
-			names[i] = g.Group
-		}
-		return names
-	case *kmsg.DescribeGroupsRequest:
-		return distinct(r.Groups)
-	case *kmsg.ConsumerGroupDescribeRequest:
-		return distinct(r.Groups)
-	case *kmsg.DeleteGroupsRequest:
-		return distinct(r.Groups)
-	}
-	return nil
-}
-
 // serveEach answers a request that names many groups, or none: a request for each, and one answer of all.
 func (q *call) serveEach(groups []string) kmsg.Response {
 	all := q.req
 	resp := all.ResponseKind()
 	for _, group := range groups {
-		q.req = only(all, group)
+		q.req = q.api.route.only(all, group)
 		var one kmsg.Response
 		if node, ok := q.coordinatorElsewhere(group); ok {
 			one, _ = q.conn.ask(q.conn.ctx, node, q.req)
@@ -198,51 +116,9 @@ func (q *call) serveEach(groups []string) kmsg.Response {
 		if one == nil {
 			one = q.api.serve(q)
 		}
-		join(resp, one)
+		q.api.route.join(resp, one)
 	}
 	return resp
-}
-
-// only returns the part of a request that is about one group.
-func only(req kmsg.Request, group string) kmsg.Request {
-	switch r := req.(type) {
-	case *kmsg.OffsetFetchRequest:
-		part := *r
-		part.Groups = nil
-		for _, g := range r.Groups {
-			if g.Group == group {
-				part.Groups = []kmsg.OffsetFetchRequestGroup{g}
-			}
-		}
-		return &part
-	case *kmsg.DescribeGroupsRequest:
-		part := *r
-		part.Groups = []string{group}
-		return &part
-	case *kmsg.ConsumerGroupDescribeRequest:
-		part := *r
-		part.Groups = []string{group}
-		return &part
-	case *kmsg.DeleteGroupsRequest:
-		part := *r
-		part.Groups = []string{group}
-		return &part
-	}
-	return req
-}
-
-// join adds what was answered for one group.
-func join(all, one kmsg.Response) {
-	switch a := all.(type) {
-	case *kmsg.OffsetFetchResponse:
-		a.Groups = append(a.Groups, one.(*kmsg.OffsetFetchResponse).Groups...)
-	case *kmsg.DescribeGroupsResponse:
-		a.Groups = append(a.Groups, one.(*kmsg.DescribeGroupsResponse).Groups...)
-	case *kmsg.ConsumerGroupDescribeResponse:
-		a.Groups = append(a.Groups, one.(*kmsg.ConsumerGroupDescribeResponse).Groups...)
-	case *kmsg.DeleteGroupsResponse:
-		a.Groups = append(a.Groups, one.(*kmsg.DeleteGroupsResponse).Groups...)
-	}
 }
 
 // unlistedNodes returns the nodes for which this one answers a request that clients send to every node. A client knows

@@ -22,6 +22,12 @@ type api struct {
 	// other kind, served or not, in the program: 1 MB.
 	empty func() kmsg.Request
 	serve func(*call) kmsg.Response
+
+	// These fields are set by the options of routing.go.
+	route        *groupRoute
+	proxied      func(*call) kmsg.Response
+	isOfMember   bool
+	namesBrokers bool
 }
 
 // apis is filled by the init functions of the files of each key, and never changes after that.
@@ -30,9 +36,6 @@ var apis [maxKey + 1]api
 
 // option changes a registration.
 type option func(*api)
-
-// requiresGroups is for what needs consumer groups.
-func requiresGroups(a *api) { a.groups = true }
 
 // requiresTransactions is for the requests of transactions.
 func requiresTransactions(a *api) { a.groups, a.transactions = true, true }
