@@ -17,7 +17,14 @@ import (
 //	v2: flexible
 //	v3: the client's current producer id
 //	v4: PRODUCER_FENCED
-func init() { register(0, 5, (*call).initProducerID) }
+func init() { register(0, 5, (*call).initProducerID, relayedBy((*call).relayInitProducerID)) }
+
+func (q *call) relayInitProducerID(req *kmsg.InitProducerIDRequest, frame []byte) kmsg.Response {
+	if id := deref(req.TransactionalID); id != "" {
+		return q.followTransaction(id, frame)
+	}
+	return q.initProducerID(req)
+}
 
 func (q *call) initProducerID(req *kmsg.InitProducerIDRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)

@@ -18,9 +18,15 @@ import (
 //	v3: flexible
 //	v5: the answer has the epoch of the next transaction
 func init() {
-	register(0, 3, (*call).addPartitionsToTxn, requiresTransactions)
-	register(0, 4, (*call).addOffsetsToTxn, requiresTransactions)
-	register(0, 5, (*call).endTxn, requiresTransactions)
+	register(0, 3, (*call).addPartitionsToTxn, requiresTransactions,
+		relayedBy(func(q *call, req *kmsg.AddPartitionsToTxnRequest, frame []byte) kmsg.Response {
+			return q.followTransaction(req.TransactionalID, frame)
+		}))
+	register(0, 4, (*call).addOffsetsToTxn, requiresTransactions,
+		relayedBy(func(q *call, req *kmsg.AddOffsetsToTxnRequest, frame []byte) kmsg.Response {
+			return q.followTransaction(req.TransactionalID, frame)
+		}))
+	register(0, 5, (*call).endTxn, requiresTransactions, relayedBy((*call).relayEndTxn))
 }
 
 // fencedInTransaction is the version of these requests that came with PRODUCER_FENCED.

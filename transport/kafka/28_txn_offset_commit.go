@@ -13,7 +13,12 @@ import (
 //	v2: leader epoch
 //	v3: flexible; the member and its generation
 //	v5: adds the group to the transaction
-func init() { register(0, 5, (*call).txnOffsetCommit, requiresTransactions) }
+func init() {
+	register(0, 5, (*call).txnOffsetCommit, requiresTransactions,
+		relayedBy(func(q *call, req *kmsg.TxnOffsetCommitRequest, frame []byte) kmsg.Response {
+			return q.followCoordinator(q.conn.groups.FindCoordinator, req.Group, frame)
+		}))
+}
 
 func (q *call) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)

@@ -13,8 +13,14 @@ import (
 //
 //	v1: only transactions that are open for longer than a duration
 func init() {
-	register(0, 0, (*call).describeTransactions, requiresTransactions)
-	register(0, 1, (*call).listTransactions, requiresTransactions)
+	register(0, 0, (*call).describeTransactions, requiresTransactions,
+		relayedBy(func(q *call, req *kmsg.DescribeTransactionsRequest, _ []byte) kmsg.Response {
+			return q.describeEverywhere(req)
+		}))
+	register(0, 1, (*call).listTransactions, requiresTransactions,
+		relayedBy(func(q *call, req *kmsg.ListTransactionsRequest, _ []byte) kmsg.Response {
+			return q.listEverywhere(req)
+		}))
 }
 
 // transactionStates are the states that Kafka knows. No id here is ever in one of the last two.

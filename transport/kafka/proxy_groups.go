@@ -20,10 +20,9 @@ func (q *call) serveProxied(frame []byte) kmsg.Response {
 	if q.api.namesBrokers {
 		q.conn.names.Store(q.findStickyBroker())
 	}
-	if resp := q.listingLastAnswer(func() kmsg.Response { return q.proxyTransaction(frame) }); resp != nil {
-		return resp
-	}
 	switch {
+	case q.api.relayed != nil:
+		return q.listingLastAnswer(func() kmsg.Response { return q.api.relayed(q, frame) })
 	case q.api.route != nil:
 		return q.serveGroups(frame)
 	case q.api.proxied != nil:

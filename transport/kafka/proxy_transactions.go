@@ -18,33 +18,18 @@ import (
 // findNode finds the coordinator of a group or of a transactional id.
 type findNode func(ctx context.Context, key string) (record.NodeID, error)
 
-// proxyTransaction answers a request that is for a transaction's coordinator. It returns nil for any other request.
-func (q *call) proxyTransaction(frame []byte) kmsg.Response {
-	ofID := q.conn.transactions().FindCoordinator
-	switch req := q.req.(type) {
-	case *kmsg.InitProducerIDRequest:
-		if deref(req.TransactionalID) != "" {
-			return q.followCoordinator(ofID, *req.TransactionalID, frame)
-		}
-	case *kmsg.AddPartitionsToTxnRequest:
-		return q.followCoordinator(ofID, req.TransactionalID, frame)
-	case *kmsg.AddOffsetsToTxnRequest:
-		return q.followCoordinator(ofID, req.TransactionalID, frame)
-	case *kmsg.TxnOffsetCommitRequest:
-		return q.followCoordinator(q.conn.groups.FindCoordinator, req.Group, frame)
-	case *kmsg.EndTxnRequest:
-		// Only the client repeats an end: a later copy from here could end its next transaction.
-		resp := q.relayOnce(ofID, req.TransactionalID, frame).(*kmsg.EndTxnResponse)
-		if namesAnotherCoordinator(resp.ErrorCode) {
-			resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code // the client retries here
-		}
-		return resp
-	case *kmsg.DescribeTransactionsRequest:
-		return q.describeEverywhere(req)
-	case *kmsg.ListTransactionsRequest:
-		return q.listEverywhere(req)
+// followTransaction is followCoordinator for a transactional id.
+func (q *call) followTransaction(id string, frame []byte) kmsg.Response {
+	return q.followCoordinator(q.conn.transactions().FindCoordinator, id, frame)
+}
+
+// relayEndTxn makes one attempt. Only the client repeats an end: a later copy from here could end its next transaction.
+func (q *call) relayEndTxn(req *kmsg.EndTxnRequest, frame []byte) kmsg.Response {
+	resp := q.relayOnce(q.conn.transactions().FindCoordinator, req.TransactionalID, frame).(*kmsg.EndTxnResponse)
+	if namesAnotherCoordinator(resp.ErrorCode) {
+		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code // the client retries here
 	}
-	return nil
+	return resp
 }
 
 // relayOnce has the coordinator of a key answer the request. Where no other node gets it, this one answers. If the relay

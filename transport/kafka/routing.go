@@ -4,8 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A request about groups says at its registration how a proxy finds its coordinator. Each option here also makes the
-// request depend on Config.Groups, so no such request can be registered without a route.
+// A request says at its registration how a proxy finds its coordinator. Only a route makes a request about groups
+// depend on Config.Groups, so none can be registered without a route.
 
 // groupRoute is how a proxy passes a request on to the coordinators of its groups.
 type groupRoute struct {
@@ -58,6 +58,13 @@ func proxiedBy[Q kmsg.Request](serve func(*call, Q) kmsg.Response) option {
 	}
 }
 
+// relayedBy is for a request of a transaction, which a proxy passes on as its frame.
+func relayedBy[Q kmsg.Request](relay func(q *call, req Q, frame []byte) kmsg.Response) option {
+	return func(a *api) {
+		a.relayed = func(c *call, frame []byte) kmsg.Response { return relay(c, c.req.(Q), frame) }
+	}
+}
+
 // ofMember is for a request by which a client takes part in its one group. A tool that looks at a group takes no part.
 func ofMember(a *api) { a.isOfMember = true }
 
@@ -66,7 +73,7 @@ func namesBrokers(a *api) { a.namesBrokers = true }
 
 // groupCode returns the error code of an answer about one group, or 0 for the answer to another kind of request.
 func (a *api) groupCode(resp kmsg.Response) int16 {
-	if a.route == nil || resp == nil {
+	if a.route == nil {
 		return 0
 	}
 	return a.route.code(resp)

@@ -48,10 +48,13 @@ func TestRouting_eachRequestThatNamesAGroupFindsItsCoordinator(t *testing.T) {
 	const code = 16
 	routed := 0
 	for _, a := range apis {
-		if a.serve == nil || a.transactions { // proxyTransaction routes those.
+		if a.serve == nil || a.relayed != nil {
 			continue
 		}
 		req := a.empty()
+		if _, hasID := reflect.TypeOf(req).Elem().FieldByName("TransactionalID"); hasID {
+			t.Errorf("%s names a transactional id, and is not relayed", a.name)
+		}
 		req.SetVersion(a.max)
 		want := nameGroups(req)
 		if (want == nil) != (a.route == nil) || (a.isOfMember && len(want) != 1) {

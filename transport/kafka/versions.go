@@ -26,6 +26,7 @@ type api struct {
 	// These fields are set by the options of routing.go.
 	route        *groupRoute
 	proxied      func(*call) kmsg.Response
+	relayed      func(q *call, frame []byte) kmsg.Response
 	isOfMember   bool
 	namesBrokers bool
 }
