@@ -145,11 +145,12 @@ $(linter):
 	GOBIN="$(CURDIR)/$(@D)" go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
 
 # lint_since runs the linter with the settings $(2) on what is new since commit $(1), in each module that has such code.
+# $(3) is an option of mk/lint-base.
 define lint_since
 	@if ! git cat-file -e '$(1)^{commit}' 2>/dev/null; then \
 		echo "lint: NOT checked, because this clone has no commit $(1) (run: git fetch --unshallow)"; exit 0; \
 	fi; \
-	base=$$(mk/lint-base '$(1)'); \
+	base=$$(mk/lint-base '$(1)' $(3)); \
 	code=0; for file in $$(git ls-files --cached --others --exclude-standard go.mod '*/go.mod'); do \
 		dir=$$(dirname "$$file"); \
 		[ -n "$$(git diff --name-only '$(1)' -- "$$dir/*.go"; git ls-files --others --exclude-standard "$$dir/*.go")" ] || continue; \
@@ -162,12 +163,14 @@ endef
 format: ## format all Go files
 	gofmt -w .
 
-.PHONY: lint lint-faults lint-plain
-lint: lint-faults lint-plain ## run golangci-lint on new code, for faults and for plain code
+.PHONY: lint lint-faults lint-plain lint-mixed
+lint: lint-faults lint-plain lint-mixed ## run golangci-lint on new code, for faults and for plain code
 lint-faults: go-ready $(linter)
 	$(call lint_since,$(LINT_SINCE),.golangci.yml)
 lint-plain: go-ready $(linter)
 	$(call lint_since,$(PLAIN_SINCE),.golangci-plain.yml)
+lint-mixed: go-ready $(linter)
+	$(call lint_since,$(LINT_SINCE),.golangci-mixed.yml,--only-new-files)
 
 APIDIFF_VERSION := v0.0.0-20261211212107-2c960c75c82f
 apidiff         := bin/tools/apidiff-$(APIDIFF_VERSION)/apidiff

@@ -38,6 +38,6 @@ func (c *Cluster) TopicsChanged() {
 	}
 	c.ForgetTopics(func(name, id string) bool {
 		now, _, err := c.cfg.Topic(name)
-		return errors.Is(err, record.ErrUnknownTopic) || err == nil && now != id
+		return errors.Is(err, record.ErrUnknownTopic) || (err == nil && now != id)
 	})
 }

@@ -57,7 +57,8 @@ func portHint(addr string, err error) string {
 	_, port, _ := net.SplitHostPort(addr) // no port, no hint
 	var op *net.OpError
 	var lookup *net.DNSError
-	unanswered := errors.As(err, &op) && !errors.As(err, &lookup) || errors.Is(err, io.EOF) || errors.Is(err, errSilent)
+	connectionFailed := errors.As(err, &op) && !errors.As(err, &lookup)
+	unanswered := connectionFailed || errors.Is(err, io.EOF) || errors.Is(err, errSilent)
 	if use := otherPorts[port]; use != "" && (unanswered || errors.Is(err, ErrEncrypted)) {
 		return fmt.Sprintf(" (port %s is usually for %s; the native port is %s by default)", port, use, nativePort)
 	}

@@ -64,7 +64,8 @@ func (s *sender) run() {
 // partition that ever had a record.
 func (s *sender) release() bool {
 	retires := func() bool { return s.window.foreign || s.orphaned.Load() }
-	if s.resident.Load() && !retires() || len(s.window.batches) > 0 || len(s.window.done) > 0 {
+	stays := s.resident.Load() && !retires()
+	if stays || len(s.window.batches) > 0 || len(s.window.done) > 0 {
 		return false
 	}
 	s.p.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/base/detail"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -308,7 +309,9 @@ func (s *sender) sendOne(ctx context.Context) bool {
 	}
 	if room := int(s.conn.info.MaxFrame) - wire.FrameSlack; len(b.data) > room {
 		most := s.p.c.batchBytes(s.tp.Topic, room)
-		s.window.refuse(b, fmt.Errorf("a batch of %d bytes, the topic takes %d (max.message.bytes): %w", len(b.data), most, record.ErrTooLarge))
+		const text = "a batch of %d bytes, the topic takes %d (max.message.bytes): %w"
+		err := fmt.Errorf(text, len(b.data), most, record.ErrTooLarge)
+		s.window.refuse(b, detail.AddNumber(err, detail.BatchSize, int64(len(b.data))))
 		return s.noPendingCallbacks()
 	}
 	if b.isOutdated() { // This check comes last, because each step above may wait.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/xdg-go/scram"
 
+	"edged/internal/base/detail"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -32,7 +33,7 @@ func (cn *conn) signIn(ctx context.Context, r *bufio.Reader, cfg *Config) error 
 		return nil
 	}
 	if cfg.User == "" {
-		return record.ErrNotSignedIn
+		return detail.Add(record.ErrNotSignedIn, detail.NoSignIn)
 	}
 	ctx, cancel := context.WithTimeout(ctx, signInTimeout)
 	defer cancel()

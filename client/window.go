@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
+	"edged/internal/base/detail"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -304,21 +303,13 @@ func (w *window) notePromise(b *batch) {
 	}
 }
 
-// sequenceInText finds the sequence that a leader expects. Leaders of older releases name it only in the error's text.
-var sequenceInText = regexp.MustCompile(`where (\d+) should follow`)
-
 // expectedSequence returns the first sequence that the leader lacks, by its out-of-order error. If the error does not
 // say, every batch may be lost, and the result is 0.
 func expectedSequence(err error) int32 {
-	found := sequenceInText.FindStringSubmatch(err.Error())
-	if found == nil {
-		return 0
+	if kind, sequence := detail.Of(err); kind == detail.NextSequence {
+		return int32(sequence)
 	}
-	sequence, err := strconv.ParseInt(found[1], 10, 32)
-	if err != nil {
-		return 0
-	}
-	return int32(sequence)
+	return sequenceInText(err)
 }
 
 // unknownProducer deals with a partition that no longer knows the producer.

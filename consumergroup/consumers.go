@@ -201,14 +201,15 @@ func (c *Coordinator) respond(r *reconcile.Request, before, after *reconcile.Gro
 	}
 	out := reconcile.Response{Member: m.ID, Epoch: m.Epoch, Interval: min(heartbeatInterval, c.cfg.Timing.session()/3)}
 	assigned := m.Assigned()
-	changed := old == nil || old != m && !slices.Equal(old.Assigned(), assigned)
+	changed := old == nil || (old != m && !slices.Equal(old.Assigned(), assigned))
 	if r.Owned != nil || changed {
 		s.unconfirmed = changed || !slices.Equal(r.Owned, assigned)
 		if !s.unconfirmed {
 			s.resendAt = never
 		}
 	}
-	if changed || r.Full() || r.Epoch != m.Epoch && m == old || s.resendAt <= c.now {
+	missedEpoch := r.Epoch != m.Epoch && m == old
+	if changed || r.Full() || missedEpoch || s.resendAt <= c.now {
 		out.Assigned, s.resendAt = assigned, never
 	}
 	if s.unconfirmed && s.resendAt == never {
@@ -326,7 +327,9 @@ func (c *Coordinator) write(l *liveConsumers, by fair.Holder, growth int, cmd Co
 
 // admitConsumers returns why a group may not grow. Only a member that joins gets an error that ends its consumer.
 func (c *Coordinator) admitConsumers(name string, s step, after *reconcile.Group, growth int) error {
-	if size := consumersSize(name, after); len(after.Members) > MaxMembers || growth > 0 && size > maxConsumersBytes {
+	size := consumersSize(name, after)
+	growsTooLarge := growth > 0 && size > maxConsumersBytes
+	if len(after.Members) > MaxMembers || growsTooLarge {
 		text := fmt.Sprintf("group %.80q would have %d members (at most %d) and %d bytes (at most %d); split it into several groups",
 			name, len(after.Members), MaxMembers, size, maxConsumersBytes)
 		if s.joins {

@@ -51,7 +51,7 @@ func (c *Coordinator) CheckMemberEpoch(id Identity) error {
 func (c *Coordinator) checkConsumer(g *reconcile.Group, id Identity, offsets []PartitionCommit) error {
 	m, err := g.Identify(id.Member, id.Instance)
 	switch {
-	case err != nil || id.Generation > 0 && id.Generation == m.Epoch:
+	case err != nil || (id.Generation > 0 && id.Generation == m.Epoch):
 		return err
 	case len(offsets) == 0 && m.Classic == nil:
 		return reconcile.ErrStaleEpoch

@@ -58,7 +58,7 @@ func (s *story) subscribe(r *epochReader) {
 func (s *story) step() {
 	topic := []string{"t", "u", "v"}[s.r.IntN(3)]
 	switch n := s.r.IntN(100); {
-	case len(s.readers) == 0 || n < 3 && len(s.readers) < 7:
+	case len(s.readers) == 0 || (n < 3 && len(s.readers) < 7):
 		r := &storyReader{revokeBy: never}
 		r.id, r.instance = fmt.Sprint("m", s.r.Uint32()), []string{"", "", "i", "j"}[s.r.IntN(4)]
 		s.subscribe(&r.epochReader)
@@ -171,13 +171,13 @@ func (s *story) finish() {
 	}
 	g := s.state.head("g").consumers
 	s.readers = slices.DeleteFunc(s.readers, func(r *storyReader) bool { return r.epoch == 0 && r.instance != "" }) // the instance is taken
-	if len(g.Members) != len(s.readers) || len(s.readers) > 0 && g.State() != "Stable" {
+	if len(g.Members) != len(s.readers) || (len(s.readers) > 0 && g.State() != "Stable") {
 		s.t.Fatalf("%d readers, and the group is %+v", len(s.readers), g.Describe())
 	}
 	owners, want := s.checkOwners(), 0
 	for name, t := range s.topics {
 		if !slices.ContainsFunc(s.readers, func(r *storyReader) bool {
-			return slices.Contains(r.names, name) || r.pattern == name || r.pattern == "[uv]" && name != "t"
+			return slices.Contains(r.names, name) || r.pattern == name || (r.pattern == "[uv]" && name != "t")
 		}) {
 			continue
 		}

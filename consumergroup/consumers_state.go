@@ -47,7 +47,7 @@ func (c *changeConsumers) apply(s *State, index uint64) error {
 	if g == nil {
 		g = &storedGroup{}
 	}
-	if g.consumers.revision != c.revision || len(g.Members) > 0 && !c.converts {
+	if g.consumers.revision != c.revision || (len(g.Members) > 0 && !c.converts) {
 		return fmt.Errorf("group %.80q has changed meanwhile: %w", c.group, record.ErrBusy)
 	}
 	next := g.consumersOrNew().With(&c.Change)

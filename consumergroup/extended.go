@@ -88,5 +88,5 @@ func classicFields(x *codec, m *reconcile.Member) {
 // deletes reports whether a commit removes the stored offset. In an extended state only -1 without metadata does, which
 // is what a fetch returns for no offset.
 func (c *Commit) deletes(extended bool) bool {
-	return c.Offset < 0 && (!extended || c.Offset == -1 && c.Metadata == "")
+	return c.Offset < 0 && (!extended || (c.Offset == -1 && c.Metadata == ""))
 }

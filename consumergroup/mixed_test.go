@@ -158,7 +158,7 @@ func TestRandom_noPartitionHasTwoOwnersInAMixedGroup(t *testing.T) {
 			for i := range 1500 {
 				mixing := i/250%2 == int(seed%2)
 				switch n := s.r.IntN(200); {
-				case len(s.classic) == 0 || n < 3 && len(s.classic) < 4:
+				case len(s.classic) == 0 || (n < 3 && len(s.classic) < 4):
 					s.classic = append(s.classic, &classicReader{cooperative: s.r.IntN(3) > 0})
 				case n < 5 && len(s.classic) > 1 && !s.classic[0].waiting:
 					s.c.Leave("g", []Leaving{{Member: s.classic[0].Member}})

@@ -179,7 +179,7 @@ func (c *stepOffsets) apply(s *State, index uint64) error {
 	g := s.txn.edit(c.group)
 	if i := g.find(c.Producer.ID); i >= 0 {
 		serial := g.opens[i].Serial
-		if serial > c.Serial || serial == c.Serial && c.step == txn.Open {
+		if serial > c.Serial || (serial == c.Serial && c.step == txn.Open) {
 			return nil
 		}
 		if serial == c.Serial && c.step == txn.Commit {
@@ -356,7 +356,7 @@ func (c *Coordinator) CommitInTransaction(client Client, p txn.Producer, req Com
 func (c *Coordinator) mayCommitInTransaction(id Identity, offsets []PartitionCommit) error {
 	err := c.mayCommit(id, offsets)
 	standalone := id.Generation < 0 && id.Member == "" && id.Instance == ""
-	if errors.Is(err, record.ErrRebalance) || standalone && !errors.Is(err, record.ErrInvalidGroup) {
+	if errors.Is(err, record.ErrRebalance) || (standalone && !errors.Is(err, record.ErrInvalidGroup)) {
 		return nil
 	}
 	return err

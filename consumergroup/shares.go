@@ -159,7 +159,7 @@ func (c *Coordinator) admit(by fair.Holder, group string, growth int) error {
 
 // admitLive returns why a client may not have an amount more of what is only in memory. The error is temporary.
 func (c *Coordinator) admitLive(l *fair.Ledger, by fair.Holder, amount, limit int64, what string, unit fair.Unit) error {
-	if l.Allows(by, amount, limit) || by == (fair.Holder{}) && l.Total()+amount <= limit {
+	if l.Allows(by, amount, limit) || (by == (fair.Holder{}) && l.Total()+amount <= limit) {
 		return nil
 	}
 	full := l.Full(what, limit, unit, "stop consumers that are not needed")

@@ -123,7 +123,7 @@ func (t *transactional) load(entries []txn.Entry, groups []*pendingGroup) error 
 		}
 	}
 	for i, g := range groups {
-		if i > 0 && g.name <= groups[i-1].name || len(g.opens) == 0 {
+		if (i > 0 && g.name <= groups[i-1].name) || len(g.opens) == 0 {
 			return fmt.Errorf("the transactions of group %.80q are empty or not in order", g.name)
 		}
 		t.put(g)

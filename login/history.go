@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"edged/internal/base/detail"
 	"edged/internal/base/resource"
 	"edged/internal/base/subject"
 	"edged/record"
@@ -60,12 +61,12 @@ func (d *Desk) refuseMQTTLog(who rights.Who, op rights.Operation, topic string) 
 		const why = "may not fetch topic %q: the rule for history covers only the user's own MQTT topics, and Kafka, " +
 			"edgectl consume and $kafka/ cannot skip the others; use HTTP, the page or edgectl keys"
 		d.refusedAbout(who, subject.Topic(topic), why, topic)
-		return fmt.Errorf("%w: %s "+why, record.ErrForbidden, who.Name, topic)
+		return detail.Add(fmt.Errorf("%w: %s "+why, record.ErrForbidden, who.Name, topic), detail.NoAllowRuleHelps)
 	}
 	const advice = "for the stored messages of the user's own MQTT topics, run: edgectl acl allow USER read history:"
 	d.refusedAbout(who, subject.Topic(topic), "has no right to %v topic %q; "+advice, op, topic)
 	if d.Allows(who, rights.Describe, rights.Resource{Kind: rights.Topic, Name: topic}) {
-		return fmt.Errorf("topic %q: %w; %s", topic, record.ErrForbidden, advice)
+		return detail.Add(fmt.Errorf("topic %q: %w; %s", topic, record.ErrForbidden, advice), detail.NoAllowRuleHelps)
 	}
 	return fmt.Errorf("topic %q: %w", topic, record.ErrUnknownTopic)
 }

@@ -164,7 +164,7 @@ func (s *failureLimiter) recordAttempt(l *checkQueue, c *caller, right bool, beg
 		if !known {
 			setBounded(s.known, c.both)
 		}
-		if c.slowed || s.recentLocked(c.both) >= fewFailures || !known && s.recentLocked(c.from) >= manyFailures {
+		if c.slowed || s.recentLocked(c.both) >= fewFailures || (!known && s.recentLocked(c.from) >= manyFailures) {
 			return basePause
 		}
 		return 0

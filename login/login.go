@@ -31,6 +31,7 @@ import (
 	"github.com/xdg-go/scram"
 
 	"edged/internal/audit"
+	"edged/internal/base/detail"
 	"edged/internal/base/resource"
 	"edged/internal/base/subject"
 	"edged/record"
@@ -124,8 +125,9 @@ func (d *Desk) OnTopic(who rights.Who, op rights.Operation, name string) error {
 		return nil
 	case op == rights.Read && rights.IsOwnTopic(name) && !rights.IsGroupsTopic(name) && !resource.IsSummaries(name) &&
 		d.policy().Knows(who) && d.policy().KeyCheck(who) != nil:
-		return fmt.Errorf("%w: topic %s holds copies of messages, and an MQTT deny rule hides some from %s; use a user without such a rule",
-			record.ErrForbidden, name, who.Name)
+		const text = "%w: topic %s holds copies of messages, and an MQTT deny rule hides some from %s; " +
+			"use a user without such a rule"
+		return detail.Add(fmt.Errorf(text, record.ErrForbidden, name, who.Name), detail.NoAllowRuleHelps)
 	case rights.IsOwnTopic(name):
 		return fmt.Errorf("%w: topic %s is the cluster's own, and * does not include it; to read it, this user needs `edgectl acl allow %s read %[2]s`",
 			record.ErrForbidden, name, who.Name)

@@ -34,7 +34,7 @@ func (c *LendVote) apply(p *Picture) (*Picture, any, error) {
 	switch named := (loan{c.Node, c.BootCounter}); {
 	case c.Returned && p.loan == named:
 		next.loan = loan{}
-	case !c.Returned && (p.Node(p.loan.node) == nil || p.loan.node == c.Node && p.loan.bootCounter < c.BootCounter):
+	case !c.Returned && (p.Node(p.loan.node) == nil || (p.loan.node == c.Node && p.loan.bootCounter < c.BootCounter)):
 		next.loan = named
 	default:
 		return p, nil, nil // a node that has borrowed the vote only gives it back

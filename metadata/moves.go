@@ -167,8 +167,11 @@ func (p *Picture) withoutEndedMoves() *Picture {
 // MoveEnded reports whether a move is done, or can never be.
 func (p *Picture) MoveEnded(m Move) bool {
 	at, ok := p.Group(m.Group)
-	return !ok || p.checkTargets(m.Nodes, nil) != nil || !at.Partition.changing() &&
-		slices.EqualFunc(at.Partition.Replicas, m.Nodes, func(r record.ReplicaID, n record.NodeID) bool { return r.Node() == n })
+	if !ok || p.checkTargets(m.Nodes, nil) != nil {
+		return true
+	}
+	isOn := func(r record.ReplicaID, n record.NodeID) bool { return r.Node() == n }
+	return !at.Partition.changing() && slices.EqualFunc(at.Partition.Replicas, m.Nodes, isOn)
 }
 
 func (p *Partition) changing() bool { return len(p.Adding)+len(p.Removing) > 0 }
@@ -227,7 +230,7 @@ func (pl *planner) withdraw(part *Partition, to []record.NodeID) (nodes []record
 		return nil, false
 	}
 	if slices.ContainsFunc(part.Adding, func(r record.ReplicaID) bool {
-		return !pl.alive[r.Node()] || pl.Full[r.Node()] && pl.Stalled[part.Group]
+		return !pl.alive[r.Node()] || (pl.Full[r.Node()] && pl.Stalled[part.Group])
 	}) {
 		nodes = nodesOf(without(part.Replicas, part.Adding))
 	}

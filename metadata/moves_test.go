@@ -76,7 +76,7 @@ func TestMoves_endWhereTheyWereSent_aFewAtATime(t *testing.T) {
 		for round := 0; len(c.Picture().Moves()) > 0; round++ {
 			alive := allAlive(c.Picture())
 			planOnce(t, c, alive, Obstacles{})
-			if n := moving(c.Picture(), alive); round > 200 || round == 0 && n > MaxMovesInFlight {
+			if n := moving(c.Picture(), alive); round > 200 || (round == 0 && n > MaxMovesInFlight) {
 				t.Fatalf("seed %d, round %d: %d move, left: %v", seed, round, n, c.Picture().Moves())
 			}
 			if round < 10 {

@@ -190,7 +190,7 @@ func (l *layout) anyPair(load map[record.NodeID]int64, try func(from, to record.
 // nearest returns the partition whose size is closest to size. sorted is not empty.
 func nearest(sorted []*placed, size int64) *placed {
 	i, _ := slices.BinarySearchFunc(sorted, size, func(s *placed, size int64) int { return cmp.Compare(s.size, size) })
-	if i == len(sorted) || i > 0 && size-sorted[i-1].size <= sorted[i].size-size {
+	if i == len(sorted) || (i > 0 && size-sorted[i-1].size <= sorted[i].size-size) {
 		i--
 	}
 	return sorted[i]
@@ -267,7 +267,7 @@ func Drain(p *Picture, node record.NodeID, u Usage) ([]Move, error) {
 		switch to := pl.balance.pickInstead(fits, nodes, node); {
 		case want > len(pl.usable):
 			why = fmt.Sprintf("topic %s needs %d nodes, and %d would be left", h.Topic.Name, want, len(pl.usable))
-		case !pl.majorityUp(nodes) || len(rest) >= want && !pl.majorityUp(rest):
+		case !pl.majorityUp(nodes) || (len(rest) >= want && !pl.majorityUp(rest)):
 			why = fmt.Sprintf("%s/%d has too many replicas on nodes that are away", h.Topic.Name, h.Number)
 		case len(rest) >= want:
 		case to == nil:

@@ -42,8 +42,8 @@ func (p *Picture) Marks() (marks []GroupMark) {
 //
 // A replica that is being added may have begun to vote. The winner's log shows that, and package partition checks it.
 func (p *Partition) MayWin(winner, stale record.ReplicaID) bool {
-	if winner == stale || !p.holds(winner) || !p.holds(stale) || slices.Contains(p.Adding, winner) ||
-		p.Marked() && p.Mark.Winner != winner && !faultStaleMayWin {
+	otherHasWon := p.Marked() && p.Mark.Winner != winner && !faultStaleMayWin
+	if winner == stale || !p.holds(winner) || !p.holds(stale) || slices.Contains(p.Adding, winner) || otherHasWon {
 		return false
 	}
 	if slices.Contains(p.Removing, winner) && !slices.Contains(p.Initial, winner) && !p.Marked() {
@@ -59,7 +59,8 @@ func (p *Partition) holds(r record.ReplicaID) bool {
 // markOutdated reports whether a finished move has ended the mark: one of its replicas has left, or the partition has
 // more than two voters.
 func (p *Partition) markOutdated() bool {
-	return !p.holds(p.Mark.Winner) || !p.holds(p.Mark.Stale) || len(p.Adding)+len(p.Removing) == 0 && len(p.Replicas) > 2
+	return !p.holds(p.Mark.Winner) || !p.holds(p.Mark.Stale) ||
+		(len(p.Adding)+len(p.Removing) == 0 && len(p.Replicas) > 2)
 }
 
 // MarkStale sets the marks that [Partition.MayWin] allows, and skips the others: so of two replicas the first one wins.

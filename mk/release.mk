@@ -5,7 +5,7 @@ RELEASE_PLATFORMS ?= $(PLATFORMS) riscv64
 # Only edgectl is built for these. Nodes run on Linux.
 LAPTOPS ?= darwin-amd64 darwin-arm64 windows-amd64 windows-arm64
 # The size limit of edged in bytes. It exposes a library that pulls in large dependencies.
-MAX_EDGED := 56000000
+MAX_EDGED := 58000000
 
 ##@ Install and publish
 

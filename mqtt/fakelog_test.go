@@ -121,7 +121,7 @@ func (c *fakeCluster) elect() {
 			c.leader = l
 		}
 	}
-	if old == nil || !old.dead && !old.cut {
+	if old == nil || (!old.dead && !old.cut) {
 		return
 	}
 	old.ledUntil = time.Now().Add(c.upTo(3 * failureTimeout))
@@ -473,7 +473,7 @@ func (l *fakeLog) alive(node record.NodeID, boot record.BootID) bool {
 	if node == l.node {
 		return boot == l.boot
 	}
-	missed := func(l *fakeLog) bool { return l.dead || l.cut && time.Since(l.cutAt) > failureTimeout }
+	missed := func(l *fakeLog) bool { return l.dead || (l.cut && time.Since(l.cutAt) > failureTimeout) }
 	other := l.logs[node-1]
 	return other.boot == boot && !missed(other) && !missed(l) && l.apart != other
 }
@@ -481,7 +481,7 @@ func (l *fakeLog) alive(node record.NodeID, boot record.BootID) bool {
 func (l *fakeLog) leads(topic string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.topics[topic] != nil && (l.leader == l && l.electing == 0 || time.Now().Before(l.ledUntil))
+	return l.topics[topic] != nil && ((l.leader == l && l.electing == 0) || time.Now().Before(l.ledUntil))
 }
 
 func (l *fakeLog) trim(topic string, before record.Offset) {

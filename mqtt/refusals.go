@@ -8,9 +8,9 @@ import (
 	"net"
 	"os"
 	"regexp"
-	"strings"
 
 	"edged/internal/access/refusals"
+	"edged/internal/base/detail"
 	"edged/internal/mqtt/mqttmsg"
 	"edged/internal/mqtt/mqttsession"
 	"edged/record"
@@ -57,14 +57,11 @@ func parseFromClient(first byte, body []byte, version byte) (*mqtt.Packet, error
 		return p, err
 	}
 	if mqttsession.CodeOf(err) == mqtt.Malformed {
-		return nil, &mqtt.Error{Code: mqtt.Malformed, Text: blanked(err)}
+		about, _ := detail.Of(err)
+		return nil, detail.Add(&mqtt.Error{Code: mqtt.Malformed, Text: blanked(err)}, about)
 	}
 	return nil, &explainedError{error: err, cause: causeOf(err, false)}
 }
-
-// aboutTopic matches the parser's errors about a topic or a filter. The standard gives most of these errors the reason
-// code of any broken packet.
-var aboutTopic = regexp.MustCompile(`^the (topic ("|is |has )|filter "|Response Topic ")`)
 
 // causeOf returns the cause of a refusal. A wrong topic is quoted only if the client's CONNECT was accepted.
 func causeOf(err error, isAccepted bool) refusals.Cause {
@@ -73,19 +70,22 @@ func causeOf(err error, isAccepted bool) refusals.Cause {
 	}
 	kind, reason := classify(err)
 	code := mqttsession.CodeOf(err)
-	isWrongTopic := code == mqtt.BadTopic || code == mqtt.BadFilter || aboutTopic.MatchString(reason)
+	// The standard gives most errors about a topic the reason code of any broken packet.
+	about, _ := detail.Of(err)
+	hasCodeOfTopic := code == mqtt.BadTopic || code == mqtt.BadFilter
+	isWrongTopic := hasCodeOfTopic || about == detail.BadTopic || about == detail.Wildcard
 	cause := refusals.Cause{Kind: kind, Reason: reason}
 	switch {
-	case isWrongTopic && strings.Contains(reason, "wildcard"):
+	case about == detail.Wildcard:
 		cause.Advice = "Correct the topic or the filter in the client. Only a subscription may have + or #. " +
 			"Each stands for a whole level, and # comes last, as in home/+/door or home/#."
 	case isWrongTopic:
 		cause.Advice = "Correct the topic or the filter in the client."
 	case code == mqtt.BadClientID:
 		cause.Advice = "Give the client a short id of its own."
-	case strings.HasSuffix(reason, "a password without a user name"):
+	case about == detail.PasswordWithoutUser:
 		cause.Advice = "Enter the user name in the client, or remove the password."
-	case code == mqtt.TooLarge && strings.HasPrefix(reason, "a packet of"):
+	case about == detail.PacketSize:
 		cause.Advice = "Make the client send smaller messages, or raise the setting mqtt-max-packet."
 	}
 	if isWrongTopic && isAccepted {

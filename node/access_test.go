@@ -205,7 +205,9 @@ func TestAccess_requireCertCoversHTTPButNotHealthChecks(t *testing.T) {
 			}
 			body, err := io.ReadAll(resp.Body)
 			refused := resp.StatusCode == http.StatusForbidden && bytes.Contains(body, []byte("tls-require"))
-			if err := errors.Join(err, resp.Body.Close()); err != nil || (open || c.admit) != (resp.StatusCode == http.StatusOK) || !open && !c.admit && !refused {
+			err = errors.Join(err, resp.Body.Close())
+			if err != nil || (open || c.admit) != (resp.StatusCode == http.StatusOK) ||
+				(!open && !c.admit && !refused) {
 				t.Errorf("%s by %s, certificate %v: %s %.80s, %v", route, c.scheme, c.admit, resp.Status, body, err)
 			}
 		}
@@ -232,7 +234,7 @@ func TestAccess_webSocketsAndHTTPKnowTheSameHosts(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = resp.Body.Close()
-			if known && resp.StatusCode != served || !known && resp.StatusCode != http.StatusMisdirectedRequest {
+			if (known && resp.StatusCode != served) || (!known && resp.StatusCode != http.StatusMisdirectedRequest) {
 				t.Errorf("%s at %s: %s", host, addr, resp.Status)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/base/crash"
+	"edged/internal/base/detail"
 	"edged/internal/base/finding"
 	"edged/internal/cluster/known"
 	"edged/node/board"
@@ -34,7 +35,8 @@ func (n *Node) notMember() error {
 	if n.missing() <= known.Topics {
 		if h := n.view.Host(); h != nil {
 			if found := n.heal.MetadataFindings(h.Partition(record.MetadataGroup).View()); len(found) > 0 {
-				return &record.Error{Code: record.ErrNotReady.Code, Message: found[0].Line(), Retriable: true}
+				err := &record.Error{Code: record.ErrNotReady.Code, Message: found[0].Line(), Retriable: true}
+				return detail.Add(err, detail.DamagedReplica)
 			}
 		}
 		if text := n.resync.Waiting(); text != "" {

@@ -30,7 +30,7 @@
 //	listeners           ports.go, listen.go (binds them, also when their address comes late), local.go (Unix socket)
 //	the metadata        propose.go (change it), reconcile.go (follow it), placement.go (move replicas)
 //	damage              heal.go, disk.go, stale.go (two replicas), recovery.go (a lost majority), split.go
-//	upgrades            upgrade.go (what every node knows), outdated.go (what this one does not)
+//	upgrades            upgrade.go (what every node knows), outdated.go (what this one does not), older.go (old texts)
 //	every few seconds   janitor.go, retention.go
 //	other nodes         rpc.go, calls.go, network.go (probes), pauses.go (Wi-Fi)
 //	MQTT in a cluster   mqtt.go (gives mqttFront the cluster), mqtt_outage.go, mqtt_live.go, mqtt_queue.go, devices.go

@@ -38,7 +38,7 @@ func askKeys(t *testing.T, n *testNode, query string, header ...string) (a keysA
 	await(t, "complete keys", func() bool {
 		status, _, body := ask(t, n, "GET", "/topics/t/keys"+query, "", header...)
 		a = keysAnswer{}
-		if err := json.Unmarshal([]byte(body), &a); err != nil || status != 200 && status != 503 {
+		if err := json.Unmarshal([]byte(body), &a); err != nil || (status != 200 && status != 503) {
 			t.Fatalf("%d %.200s %v", status, body, err)
 		}
 		return a.Complete

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/detail"
 	"edged/metadata"
 	"edged/node/board"
 	"edged/node/serve"
@@ -129,7 +130,7 @@ func batchFor(packet int64) int64 { return (packet-packetHeadroom+mib-1)/mib*mib
 // followsMQTT reports whether MQTT may raise a topic's max.message.bytes: it is not set, or is a result of batchFor.
 func followsMQTT(t *metadata.Topic) bool {
 	_, set := t.Settings[metadata.MaxMessageBytes]
-	return !set || t.Configs.MaxMessageBytes > mib && t.Configs.MaxMessageBytes%mib == batchHeadroom
+	return !set || (t.Configs.MaxMessageBytes > mib && t.Configs.MaxMessageBytes%mib == batchHeadroom)
 }
 
 // packetLimit returns the size of the largest MQTT packet, and reports a setting that the budget lowers.
@@ -151,8 +152,9 @@ func (n *Node) raiseForMQTT(ctx context.Context, topic string, batch int) error 
 	}
 	limit := batchFor(int64(n.mqtt.server().LargestPacket()))
 	if !followsMQTT(t) || topic == mqtt.StateTopic || int64(batch) > limit {
-		return fmt.Errorf("a batch of %d bytes, topic %s takes %d (max.message.bytes): %w",
+		err := fmt.Errorf("a batch of %d bytes, topic %s takes %d (max.message.bytes): %w",
 			batch, topic, n.largestBatch(topic), record.ErrTooLarge)
+		return detail.AddNumber(err, detail.BatchSize, int64(batch))
 	}
 	name, budget := n.smallestBudget(ctx)
 	if err := checkBudget(int64(batch), name, budget); err != nil {

@@ -144,7 +144,7 @@ func TestLarge_everyProtocolWritesAndReadsBeyondItsBudget(t *testing.T) {
 		byKafka, cursor := consume(t, nodes, "big", len(values)), "earliest"
 		for i, want := range values {
 			p, err := native.Fetch(within(t), record.TopicPartition{Topic: "big"}, record.Offset(i), 1, 0)
-			if err != nil || i != 2 && len(p.Batches) < size/2 {
+			if err != nil || (i != 2 && len(p.Batches) < size/2) {
 				t.Errorf("native, record %d: %d bytes, %v", i, len(p.Batches), err)
 			}
 			_, header, body := ask(t, n, http.MethodGet, "/topics/big/records?count=1&format=text&from="+cursor, "")

@@ -68,7 +68,7 @@ func TestOutage_noLinkToTheLeader(t *testing.T) {
 		}
 		await(t, "an outage on the node that does not lead, unless the third one leads", func() bool {
 			now := leader()
-			return now == (a+2)%3 || now >= 0 && nodes[a+b-now].outage(mqttPartition) != nil
+			return now == (a+2)%3 || (now >= 0 && nodes[a+b-now].outage(mqttPartition) != nil)
 		})
 		if now := leader(); now == a || now == b {
 			awaitOutage(t, nodes[a+b-now], record.ErrNoLeader)

@@ -189,7 +189,8 @@ func (c *noisy) readAround(lost storage.Damage) {
 				c.t.Fatal(err, b.Verify())
 			}
 			for r, err := range b.Records() {
-				if told = told || err != nil && b.BaseOffset() == lost.From; err == nil {
+				told = told || (err != nil && b.BaseOffset() == lost.From)
+				if err == nil {
 					native = append(native, fmt.Sprint(r.Offset, r.Value[:8]))
 				}
 			}

@@ -22,7 +22,8 @@ func readableByOthers(t *testing.T, dir, text string) (found int, open []string)
 			return err
 		}
 		found++
-		if modeOf(t, path)&otherPerms != 0 || modeOf(t, filepath.Dir(path))&otherPerms != 0 && filepath.Dir(path) != dir {
+		if modeOf(t, path)&otherPerms != 0 ||
+			(modeOf(t, filepath.Dir(path))&otherPerms != 0 && filepath.Dir(path) != dir) {
 			open = append(open, path)
 		}
 		return nil

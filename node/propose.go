@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"edged/internal/access/requester"
@@ -158,10 +157,9 @@ func (n *Node) proposeRemote(ctx context.Context, leader record.NodeID, data []b
 	return metadata.ProducerIDBlock{First: a.First, Count: a.Count}, nil
 }
 
-// isEndOfWait reports whether a forwarded proposal has failed only because one of the two nodes has stopped waiting. A
-// leader of release 0.10 or older does so after callTimeout, and sends the text of its context's error without a code.
+// isEndOfWait reports whether a forwarded proposal has failed only because one of the two nodes has stopped waiting.
 func isEndOfWait(err error) bool {
-	return errors.Is(err, context.Canceled) || strings.HasSuffix(err.Error(), context.DeadlineExceeded.Error())
+	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || isOlderTimeout(err)
 }
 
 // handlePropose proposes a command for another node, and waits for the commit. It makes one attempt and does not pass

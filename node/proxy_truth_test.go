@@ -105,7 +105,7 @@ func TestProxy_servesWhileItsReplicaLeavesAndReturns(t *testing.T) {
 						held++
 					}
 					got := fetches[i](2, 0)
-					if got.ErrorCode == kerr.OffsetOutOfRange.Code || got.ErrorCode == 0 && got.HighWatermark != 3 {
+					if got.ErrorCode == kerr.OffsetOutOfRange.Code || (got.ErrorCode == 0 && got.HighWatermark != 3) {
 						t.Fatalf("node %d: %+v", i, got)
 					}
 					if len(got.RecordBatches) > 0 {

@@ -315,7 +315,8 @@ func TestRecover_aPowerCutAtAnyStepIsResumed(t *testing.T) {
 		await(t, fmt.Sprint("the recovery after cut ", i), func() bool { return !again.recovery.Running() && again.view.CaughtUp() })
 		produce(t, newProducer(t, []*testNode{again}), 6, 6)
 		for _, r := range consume(t, []*testNode{again}, "t", 12) {
-			if isNew := string(r.Value) >= "v000006"; isNew && r.Offset != 2*partition.RecoveryGap || !isNew && r.Offset != 0 {
+			isNew := string(r.Value) >= "v000006"
+			if (isNew && r.Offset != 2*partition.RecoveryGap) || (!isNew && r.Offset != 0) {
 				t.Errorf("after cut %d, %s has offset %d", i, r.Value, r.Offset)
 			}
 		}

@@ -122,6 +122,7 @@ func whyTooSlow(err error) string {
 // unencrypted alert, which TLS 1.3 reads as a damaged record.
 func hasLeftHandshake(err error) bool {
 	isGone := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	//nolint:gocritic // The text is that of crypto/tls.
 	return isGone || strings.HasSuffix(err.Error(), "bad record MAC")
 }
 

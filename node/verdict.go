@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"edged/internal/base/detail"
 	"edged/internal/base/finding"
 	"edged/internal/cluster/verdict"
 	"edged/node/board"
@@ -71,7 +72,9 @@ func (r *reach) leadsAll(other record.NodeID) bool {
 func (r *reach) addVerdictFinding(l *findingList) {
 	switch v := r.verdict(); v.Cause {
 	case verdict.CutOff:
-		l.fail(finding.CannotServe, v.Err.Error(), finding.CheckOtherNodes)
+		f := finding.Failed(finding.CannotServe, v.Err.Error(), "check that the other nodes are running and reachable")
+		f.Detail = detail.CutOff
+		l.add(f)
 	case verdict.Undelivered:
 		l.fail(finding.CannotServe, v.Err.Error(), "check the node's cable, and the MTU of its network")
 	}

@@ -46,7 +46,8 @@ func TestWeb_grafanaReadsWhatItsUserMaySee(t *testing.T) {
 				method = "POST"
 			}
 			status, _, body := ask(t, n, method, "/topics/plant/"+c.path, c.body, basicAuth("bob", "secret")...)
-			if status != c.status || !strings.Contains(body, c.want) || status == 200 && strings.Contains(body, "safe") {
+			if status != c.status || !strings.Contains(body, c.want) ||
+				(status == 200 && strings.Contains(body, "safe")) {
 				t.Errorf("%s %s: %d %.500s", c.path, c.body, status, body)
 			}
 		}

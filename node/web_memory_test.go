@@ -58,7 +58,7 @@ func TestWeb_unpacksGzipWithinTheLimits(t *testing.T) {
 			{"&key=" + strings.Repeat("k", 1000), "gzip", gzipped(t, strings.Repeat("a\n", 10_000)), 413},
 		} {
 			status, header, said := ask(t, n, "POST", "/topics/t?lines&partition=0"+c.query, c.body, "Content-Encoding", c.encoding)
-			if status != c.status || status == 415 && header.Get("Accept-Encoding") != "gzip" {
+			if status != c.status || (status == 415 && header.Get("Accept-Encoding") != "gzip") {
 				t.Errorf("%s, %d bytes: %d %.200s", c.encoding, len(c.body), status, said)
 			}
 		}
@@ -221,7 +221,9 @@ func TestGroups_userHasOneShareByEveryProtocol(t *testing.T) {
 			err := n.native(user).Admin().CommitGroupFor(within(t), "somebody else", "", name(), map[record.TopicPartition]record.Offset{{Topic: "weather"}: 1})
 			status, _, said := ask(t, n.testNode, "GET", "/topics/weather/records?group="+name()+"&ack="+header.Get("Cursor"), "", basicAuth(user, "secret")...)
 			const fills = `belong to user "guest" at 127.0.0.1`
-			if refused != strings.Contains(fmt.Sprint(err), fills) || refused != (status == 503 && strings.Contains(said, "guest")) || !refused && (err != nil || status != 200) {
+			if refused != strings.Contains(fmt.Sprint(err), fills) ||
+				refused != (status == 503 && strings.Contains(said, "guest")) ||
+				(!refused && (err != nil || status != 200)) {
 				t.Errorf("%s: natively %v; by HTTP %d %s", user, err, status, said)
 			}
 		}

@@ -97,7 +97,7 @@ type aloneState struct {
 
 func (c *Core) continueAlone(r *ContinueAlone) {
 	g, err := c.survivor(r.Group, r.Replica)
-	if err != nil || r.Mark <= g.alone.mark && !faultMarkTwice {
+	if err != nil || (r.Mark <= g.alone.mark && !faultMarkTwice) {
 		r.Done(err)
 		return
 	}
@@ -120,7 +120,7 @@ func (c *Core) recoverGroup(r *Recover) {
 		r.Done(err)
 		return
 	}
-	if err := g.checkFilled(); err != nil && (!r.Partial || g.kind == MetadataLog && g.log.last == 0) {
+	if err := g.checkFilled(); err != nil && (!r.Partial || (g.kind == MetadataLog && g.log.last == 0)) {
 		r.Done(err)
 		return
 	}

@@ -71,7 +71,7 @@ func (o *oracle) checkDisks() {
 	}
 	acked := upTo(s.laws.ackedEnd, 1, 1<<30)
 	for i, n := range s.nodes[:2] {
-		if acked == 0 || m.number > 0 && m.winner != i {
+		if acked == 0 || (m.number > 0 && m.winner != i) {
 			continue
 		}
 		end := n.store.groups[1].state.Base.NextOffset

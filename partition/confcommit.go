@@ -16,7 +16,7 @@ import (
 // RejectHint. Raft and older releases ignore both fields in these messages.
 
 func carriesConf(m *pb.Message) bool {
-	return m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgPreVoteResp && m.GetReject()
+	return m.GetType() == pb.MsgPreVote || (m.GetType() == pb.MsgPreVoteResp && m.GetReject())
 }
 
 // attachConfCommit adds the entry of the last applied configuration to a message, or the base if that is later. A

@@ -227,7 +227,7 @@ func TestLarge_aSnapshotIsSentOnce(t *testing.T) {
 			}
 			u.boot(2)
 			u.await("the snapshot", 5*time.Second, func() bool { return u.group(2, 1).machine.(*paddedMachine).count == 20 })
-			if u.bytes > len(snapshotPadding)*11/10 || pieces && u.longest > 100*time.Millisecond {
+			if u.bytes > len(snapshotPadding)*11/10 || (pieces && u.longest > 100*time.Millisecond) {
 				t.Errorf("%d bytes were sent, a frame took %v", u.bytes, u.longest)
 			}
 		})

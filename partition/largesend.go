@@ -118,7 +118,7 @@ func (c *Core) divertLarge(s *session, g *group, m *pb.Message) bool {
 	}
 	data := dataOf(m)
 	isBatch := g.machine == nil && m.GetType() == pb.MsgApp
-	if data == nil || !c.cfg.Limits.isLarge(len(*data)) || !s.takesPieces && !isBatch {
+	if data == nil || !c.cfg.Limits.isLarge(len(*data)) || (!s.takesPieces && !isBatch) {
 		return false
 	}
 	t := &largeSend{group: g, head: m, size: len(*data)}
@@ -216,7 +216,7 @@ func (c *Core) fetchEntry(t *largeSend) {
 			continue
 		}
 		switch o := s.sending[0]; {
-		case o.isSnapshot() || o.data == nil && !o.reading:
+		case o.isSnapshot() || (o.data == nil && !o.reading):
 		case o.group == g && o.index() == index && o.head.GetTerm() == t.head.GetTerm():
 			t.data = o.data // nil until it is read
 			return

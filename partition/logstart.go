@@ -117,7 +117,7 @@ func (c *Core) LogStartsFor(node record.NodeID, limit int) map[record.GroupID]re
 			continue
 		}
 		start := g.decidedLogStart()
-		if start > g.pos.logStart || start > 0 && g.behindOn(node) {
+		if start > g.pos.logStart || (start > 0 && g.behindOn(node)) {
 			starts[g.id] = start
 		}
 	}
@@ -128,7 +128,7 @@ func (c *Core) LogStartsFor(node record.NodeID, limit int) map[record.GroupID]re
 func (g *group) behindOn(node record.NodeID) (behind bool) {
 	g.raft.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		r := record.ReplicaID(id)
-		behind = behind || r != g.replica && r.Node() == node && pr.Match < g.log.last
+		behind = behind || (r != g.replica && r.Node() == node && pr.Match < g.log.last)
 	})
 	return behind
 }

@@ -99,7 +99,9 @@ func (g *group) recordVote(m *pb.Message) {
 func (g *group) electedWithoutDoubt(voters []record.ReplicaID) bool {
 	n := 0
 	for _, v := range voters {
-		if v == g.replica && !g.inDoubt() || g.loss.pollTerm == g.raft.term && slices.Contains(g.loss.sure, v) {
+		isSureItself := v == g.replica && !g.inDoubt()
+		saidSure := g.loss.pollTerm == g.raft.term && slices.Contains(g.loss.sure, v)
+		if isSureItself || saidSure {
 			n++
 		}
 	}
@@ -110,8 +112,8 @@ func (g *group) electedWithoutDoubt(voters []record.ReplicaID) bool {
 func (c *Core) padLoss(g *group) {
 	from := g.pos.proposed
 	g.loss.ledFrom, g.loss.paddedTo = from, 0
-	if !g.relaxed() && !g.inDoubt() ||
-		g.electedWithoutDoubt(g.conf.Voters) && g.electedWithoutDoubt(g.conf.VotersOutgoing) {
+	mayHaveLost := g.relaxed() || g.inDoubt()
+	if !mayHaveLost || (g.electedWithoutDoubt(g.conf.Voters) && g.electedWithoutDoubt(g.conf.VotersOutgoing)) {
 		return
 	}
 	to := syncPointAfter(from)

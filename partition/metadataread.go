@@ -51,5 +51,5 @@ func (c *Core) readStates(g *group, states []raft.ReadState) {
 
 // mayCreate reports whether an assignment is recent enough to create a replica from.
 func (c *Core) mayCreate(a *Assignment) bool {
-	return a.AsOf == 0 || c.metadataRead.known && a.AsOf >= c.metadataRead.index
+	return a.AsOf == 0 || (c.metadataRead.known && a.AsOf >= c.metadataRead.index)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"edged/internal/base/detail"
 	"edged/record"
 	"edged/storage"
 
@@ -83,8 +84,9 @@ func (c *Core) produceBatch(g *group, r *ProduceRequest) {
 		return
 	}
 	if g.conf.target != nil && g.conf.target.MaxBatch > 0 && len(r.Batch) > int(g.conf.target.MaxBatch) {
-		c.refuse(r, g, fmt.Errorf("a batch of %d bytes, the topic takes %d (max.message.bytes): %w",
-			len(r.Batch), g.conf.target.MaxBatch, record.ErrTooLarge))
+		err := fmt.Errorf("a batch of %d bytes, the topic takes %d (max.message.bytes): %w",
+			len(r.Batch), g.conf.target.MaxBatch, record.ErrTooLarge)
+		c.refuse(r, g, detail.AddNumber(err, detail.BatchSize, int64(len(r.Batch))))
 		return
 	}
 	if err := c.checkDisks(g, r); err != nil {

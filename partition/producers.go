@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"edged/internal/base/detail"
 	"edged/record"
 )
 
@@ -237,8 +238,9 @@ func (p *producer) check(s stamp, mayJoin bool) (base record.Offset, ok bool, er
 		return 0, false, fmt.Errorf("producer %d, sequence %d of which the last %d are known up to %d: %w",
 			s.id, s.app.first, batchWindow, p.lastSequence(), record.ErrDuplicateSequence)
 	default:
-		return 0, false, fmt.Errorf("producer %d, sequence %d where %d should follow: %w",
+		err := fmt.Errorf("producer %d, sequence %d where %d should follow: %w",
 			s.id, s.app.first, want, record.ErrOutOfOrder)
+		return 0, false, detail.AddNumber(err, detail.NextSequence, int64(want))
 	}
 }
 

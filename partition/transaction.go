@@ -51,8 +51,9 @@ func (h *Host) Transact(g record.GroupID, t Transaction, done func(error)) {
 }
 
 func (t *Transaction) validate() error {
-	if t.Step < StepOpen || t.Step > StepAbort || t.Producer < 0 || t.Epoch < 0 ||
-		t.Serial < 0 && (t.Serial != AnySerial || t.Step != StepAbort) {
+	abortsAny := t.Serial == AnySerial && t.Step == StepAbort
+	validSerial := t.Serial >= 0 || abortsAny
+	if t.Step < StepOpen || t.Step > StepAbort || t.Producer < 0 || t.Epoch < 0 || !validSerial {
 		return fmt.Errorf("step %d of transaction %d of producer %d in epoch %d: %w",
 			t.Step, t.Serial, t.Producer, t.Epoch, record.ErrInvalidRequest)
 	}
@@ -172,7 +173,7 @@ func (p *producer) plan(t Transaction) ([]Transaction, error) {
 	} else if p != nil && t.Epoch < p.epoch {
 		order = -1
 	}
-	ended := order < 0 || order == 0 && !open
+	ended := order < 0 || (order == 0 && !open)
 	switch {
 	case t.Step != StepOpen && ended:
 		return nil, nil

@@ -74,7 +74,7 @@ func decompressInto(buf []byte, c Codec, src []byte) (plain []byte, err error) {
 		z := smallZstd.Get().(*zstd.Decoder)
 		defer smallZstd.Put(z)
 		plain, err := z.DecodeAll(narrowZstd(src, MaxDecompressed), buf[:0])
-		if exceedsDecoder(err) || err != nil && len(plain)+zstdBlock > len(buf) {
+		if exceedsDecoder(err) || (err != nil && len(plain)+zstdBlock > len(buf)) {
 			err = errTooLong
 		}
 		return plain, err
@@ -239,7 +239,7 @@ func (z *zstdStream) Read(p []byte) (int, error) {
 	n, err := z.decoder.Read(p)
 	z.out += uint64(n)
 	if err != nil && err != io.EOF {
-		z.tooFar = z.tooFar || exceedsDecoder(err) || z.narrowed && z.out+zstdBlock > z.window
+		z.tooFar = z.tooFar || exceedsDecoder(err) || (z.narrowed && z.out+zstdBlock > z.window)
 	}
 	return n, err
 }

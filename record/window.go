@@ -27,7 +27,7 @@ func wideFits() bool { return debug.SetMemoryLimit(-1) >= 4*wideWindow }
 // only a batch that declares such a window.
 func (b Batch) CheckWindow() error {
 	src := b[BatchHeaderSize:]
-	if b.Codec() != Zstd || zstdWindowOf(src) <= MaxDecompressed && oneZstdFrame(src) {
+	if b.Codec() != Zstd || (zstdWindowOf(src) <= MaxDecompressed && oneZstdFrame(src)) {
 		return nil
 	}
 	for _, err := range b.Scan(ScanOptions{From: math.MaxInt64, narrow: true}) {

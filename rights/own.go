@@ -50,7 +50,7 @@ func isOwn(op Operation, on Resource) bool {
 	if op == Describe {
 		return on.Kind == Topic && on.Name == mqttTopic
 	}
-	return on.Kind == Topic && IsOwnTopic(on.Name) || on.Kind == Group && IsOwnGroup(on.Name)
+	return (on.Kind == Topic && IsOwnTopic(on.Name)) || (on.Kind == Group && IsOwnGroup(on.Name))
 }
 
 // MayUseUpstream reports whether a user may decide what is sent to or fetched from the upstream cluster. Nodes do that

@@ -12,7 +12,7 @@ import (
 // unless there are several, or one with client certificates or anonymous clients.
 func MQTTListeners(ports []wire.Port) string {
 	ports = slices.DeleteFunc(slices.Clone(ports), func(p wire.Port) bool { return p.Protocol != "MQTT" })
-	if len(ports) == 0 || len(ports) == 1 && !ports[0].Anonymous && !ports[0].Certificate {
+	if len(ports) == 0 || (len(ports) == 1 && !ports[0].Anonymous && !ports[0].Certificate) {
 		return ""
 	}
 	var texts, outside []string

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/finding"
 	"edged/internal/cluster/judge"
 	"edged/transport/wire"
 )
@@ -13,7 +14,8 @@ import (
 func forOwner(events []wire.NodeEvent) []wire.NodeEvent {
 	var kept []wire.NodeEvent
 	for _, e := range events {
-		isAboutFeatures := e.Kind == "config" && strings.Contains(e.Text, " are now supported by all nodes")
+		//nolint:gocritic // An event is stored as a kind and a text. Writer and reader share the constant.
+		isAboutFeatures := e.Kind == "config" && strings.Contains(e.Text, finding.FeaturesEnabled)
 		if isAboutFeatures {
 			continue
 		}
@@ -58,15 +60,4 @@ func newest(events []wire.NodeEvent) []wire.NodeEvent {
 		}
 	}
 	return kept
-}
-
-// reworded returns the text of an event about membership as this release writes it.
-func reworded(text string) string {
-	if node, found := strings.CutSuffix(text, " is lost"); found {
-		return node + " is away"
-	}
-	if isAboutTwoNodes := strings.Contains(text, " may fail: "); isAboutTwoNodes {
-		text, _, _ = strings.Cut(text, " If ")
-	}
-	return text
 }

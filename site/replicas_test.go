@@ -48,7 +48,8 @@ func TestJudge_saysAllIsWellOnlyIfNothingWaits(t *testing.T) {
 			s := summaryOf(c.status, wire.Metadata{Nodes: nodes, Topics: []wire.Topic{topic}},
 				wire.NodeDescription{Problems: c.problems})
 			said := strings.Join(append(s.More, s.Sentence), "\n")
-			if !strings.Contains(said, c.want) || c.not != "" && strings.Contains(said, c.not) || s.Well != (c.name == "well") {
+			if !strings.Contains(said, c.want) || (c.not != "" && strings.Contains(said, c.not)) ||
+				s.Well != (c.name == "well") {
 				t.Errorf("well is %v, and it says:\n%s", s.Well, said)
 			}
 		})
@@ -70,7 +71,8 @@ func TestJudge_tellsABrokenLinkFromADeadNode(t *testing.T) {
 
 func TestSummary_hasTheNodesThatAreAwayFirstAndEachAdviceOnce(t *testing.T) {
 	nodes := []wire.Node{{ID: 1, Name: "n1", Alive: true}, {ID: 2, Name: "n2"}, {ID: 3, Name: "n3"}}
-	cutOff := finding.Failed(finding.CannotServe, "this node cannot serve", finding.CheckOtherNodes)
+	cutOff := finding.Failed(finding.CannotServe, "this node cannot serve",
+		"check that the other nodes are running and reachable")
 	s := summaryOf(wire.Status{Partitions: 2, Leaderless: 2, MetadataLeader: record.NoNode},
 		wire.Metadata{Nodes: nodes}, wire.NodeDescription{Findings: []finding.Finding{cutOff}})
 	want := []string{

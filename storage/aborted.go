@@ -134,7 +134,8 @@ func (s *Store) appendAborted(aborted []record.Aborted, id record.GroupID, batch
 		}
 		first := pending[b.ProducerID()]
 		last, asked := known[b.ProducerID()]
-		if !b.InTransaction() || first == nil || b.BaseOffset() < first.BaseOffset() || asked && b.BaseOffset() <= last {
+		if !b.InTransaction() || first == nil || b.BaseOffset() < first.BaseOffset() ||
+			(asked && b.BaseOffset() <= last) {
 			continue
 		}
 		x, err := s.outcome(id, b, limit)

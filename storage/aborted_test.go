@@ -77,7 +77,7 @@ func (l *markedLog) compare(t *testing.T, s *Store, from record.Offset, most int
 		}
 		lost, hidden := l.hidden[b.BaseOffset()]
 		i := slices.IndexFunc(aborted, func(a record.Aborted) bool { return a.Covers(b) })
-		if i >= 0 != hidden || hidden && aborted[i].Lost != lost {
+		if i >= 0 != hidden || (hidden && aborted[i].Lost != lost) {
 			t.Fatalf("from %d: offset %d is hidden %v, lost %v; the list is %+v", from, b.BaseOffset(), hidden, lost, aborted)
 		}
 		if a, is, err := s.AbortedBatch(7, b[:record.BatchHeaderSize], l.end()); err != nil || is != hidden || a.Lost != lost {

@@ -36,8 +36,9 @@ func occupants(dir string, fsys vfs.FS) ([]string, error) {
 	}
 	hasData, storeErr := holdsData(fsys, fsys.PathJoin(dir, storeDirName))
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return name == "lost+found" || name[0] == '.' || strings.HasPrefix(name, fillAsideName) || name == fillMarker+".new" ||
-			name == storeDirName && !hasData
+		isOfFill := strings.HasPrefix(name, fillAsideName) || name == fillMarker+".new"
+		isEmptyStore := name == storeDirName && !hasData
+		return name == "lost+found" || name[0] == '.' || isOfFill || isEmptyStore
 	})
 	slices.Sort(names)
 	return names, join(err, storeErr)

@@ -10,7 +10,7 @@ const gapOffsets, gapTerms = 1 << 24, 1 << 16
 func (r *reader) gapsIn(from, until record.Offset) (n int64, err error) {
 	from = max(from, r.g.base.NextOffset)
 	for i, run := range r.g.runs {
-		if run.Term < gapTerms || i > 0 && run.Term-r.g.runs[i-1].Term < gapTerms {
+		if run.Term < gapTerms || (i > 0 && run.Term-r.g.runs[i-1].Term < gapTerms) {
 			continue
 		}
 		first, end := run.Offset, run.Offset

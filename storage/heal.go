@@ -133,7 +133,8 @@ func (s *Store) Salvage(id record.GroupID, first, last uint64) (rows []byte, err
 		for at := max(first, r.g.base.Index+1); at <= end && rows == nil; {
 			err := r.scan(at, end, func(index uint64, h *storedEntry) (bool, error) {
 				at = index + 1
-				if p := r.g.patchAt(index); p != nil && p.lost || h.Kind == KindBatch && record.Batch(h.Data).IsLost() {
+				p := r.g.patchAt(index)
+				if (p != nil && p.lost) || (h.Kind == KindBatch && record.Batch(h.Data).IsLost()) {
 					return rows == nil, nil
 				}
 				if rows != nil && len(rows)+len(h.Data) > patchBytes {
@@ -170,8 +171,10 @@ func (s *Store) Patch(id record.GroupID, d Damage, salvaged []byte) (Damage, err
 	}
 	end := rows[len(rows)-1]
 	p := patch{Damage: Damage{first, first + uint64(len(rows)) - 1, rows[0].Pos, end.end()}, group: id, term: end.Term}
-	if p.First < d.First || p.Last > d.Last || p.From < d.From || p.To > d.To ||
-		p.First == d.First && p.From != d.From || p.Last == d.Last && p.To != d.To {
+	outside := p.First < d.First || p.Last > d.Last || p.From < d.From || p.To > d.To
+	startDiffers := p.First == d.First && p.From != d.From
+	endDiffers := p.Last == d.Last && p.To != d.To
+	if outside || startDiffers || endDiffers {
 		return d, fmt.Errorf("the other replica has other offsets in entries %d to %d: %w", p.First, p.Last, ErrNoPatch)
 	}
 	if err := s.acquire(); err != nil {

@@ -127,7 +127,8 @@ func TestOpen_noticesALostLog(t *testing.T) {
 			}
 			for range 2 { // the first refusal must not erase the evidence
 				_, err := Open("data", hurt, Options{})
-				if !errors.Is(err, ErrLostTail) && !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "edgectl repair") {
+				if (!errors.Is(err, ErrLostTail) && !errors.Is(err, ErrDamaged)) ||
+					!strings.Contains(err.Error(), "edgectl repair") {
 					t.Fatalf("%s, %d bytes left: %v", name, size, err)
 				}
 			}

@@ -223,7 +223,8 @@ func (s *Store) addPatch(p patch, rows []byte) error {
 	}
 	s.changeGroup(p.group, func(g *group) {
 		others := slices.DeleteFunc(slices.Clone(g.patches), func(o patch) bool {
-			return !g.applies(&o) || o.name() == p.name() || !p.InKept() && o.First <= p.Last && p.First <= o.Last
+			overlaps := !p.InKept() && o.First <= p.Last && p.First <= o.Last
+			return !g.applies(&o) || o.name() == p.name() || overlaps
 		})
 		g.patches = sortPatches(append(others, p))
 	})

@@ -122,7 +122,7 @@ func TestSalvage_namesAllThatIsLost(t *testing.T) {
 				}
 			}
 			lost := checkSalvage(t, fmt.Sprintf("%s %s at %d", how, path, at), mustSalvage(t, hurt), logs)
-			if how == "flip" && lost > 2*tableBlockBytes || strings.Contains(path, "MANIFEST") && lost > 0 {
+			if (how == "flip" && lost > 2*tableBlockBytes) || (strings.Contains(path, "MANIFEST") && lost > 0) {
 				t.Errorf("%s %s at %d costs %d bytes", how, path, at, lost)
 			}
 			losses += lost

@@ -171,7 +171,7 @@ func (w *walker) uncompacted() error {
 func (w *walker) log(since uint32, offsetUnknown bool) error {
 	numbers := slices.DeleteFunc(slices.Sorted(maps.Keys(w.g.buckets)), func(n uint32) bool {
 		b := w.g.buckets[n]
-		return n < since || !b.listed && len(b.extents)+len(b.rows) == 0
+		return n < since || (!b.listed && len(b.extents)+len(b.rows) == 0)
 	})
 	limits := make([]uint64, len(numbers))
 	limit := uint64(math.MaxUint64)
@@ -193,7 +193,7 @@ func (w *walker) log(since uint32, offsetUnknown bool) error {
 				return err
 			}
 		}
-		cut := len(rows) == 0 && b.listed || slices.ContainsFunc(b.extents, func(e extent) bool { return e.cut })
+		cut := (len(rows) == 0 && b.listed) || slices.ContainsFunc(b.extents, func(e extent) bool { return e.cut })
 		w.TailLost = cut || offsetUnknown
 	}
 	return nil
@@ -210,7 +210,10 @@ func (w *walker) bucketRows(bucket uint32, b *salvagedBucket) (map[uint64]row, e
 		dropped := slices.ContainsFunc(w.g.drops, func(d drop) bool {
 			return r.seq != 0 && r.seq < d.seq && bytes.Compare(d.start, r.key) <= 0 && bytes.Compare(r.key, d.end) < 0
 		})
-		if old, known := rows[index]; !dropped && (!known || r.seq == 0 || old.seq != 0 && old.seq < r.seq) { // 0: of a rewritten bucket
+		// A row with the sequence number 0 is from a rewritten bucket, and so is the newest.
+		old, known := rows[index]
+		isNewer := !known || r.seq == 0 || (old.seq != 0 && old.seq < r.seq)
+		if !dropped && isNewer {
 			rows[index] = r
 		}
 		return nil
@@ -236,7 +239,7 @@ func (w *walker) advance(index uint64, h *storedEntry) {
 // entry takes the row of an index from LastIndex on.
 func (w *walker) entry(index uint64, r row, offsetUnknown *bool) error {
 	h, bad := decodeStored(r.key, r.value)
-	if bad != nil || h.Term < w.LastTerm || index > w.LastIndex && h.Pos < w.Next {
+	if bad != nil || h.Term < w.LastTerm || (index > w.LastIndex && h.Pos < w.Next) {
 		return nil //nolint:nilerr // of a replaced suffix, or unreadable: the next entry shows the gap
 	}
 	if *offsetUnknown && index <= w.LastIndex+1 { // compaction may have removed the last records before it

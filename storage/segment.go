@@ -154,7 +154,7 @@ func (r *reader) scanSegment(o record.Offset, fn func(h *storedEntry) (bool, err
 		}
 		h, err := decodeStored(r.it.Key(), v)
 		if err == nil && (h.Kind != KindBatch || h.end() != last+1 ||
-			sum >= 0 && sum != int64(h.BucketBytes)-int64(len(h.Data))) {
+			(sum >= 0 && sum != int64(h.BucketBytes)-int64(len(h.Data)))) {
 			err = errMissing
 		}
 		if err != nil {
@@ -172,7 +172,7 @@ func (r *reader) scanSegment(o record.Offset, fn func(h *storedEntry) (bool, err
 func (r *reader) readSegment(limit record.Offset, maxBytes int64, out *[]byte, next *record.Offset) (ended bool, err error) {
 	begin := len(*out)
 	ended, err = r.scanSegment(*next, func(h *storedEntry) (bool, error) {
-		if size := int64(len(*out) - begin); h.end() > limit || size > 0 && size+int64(len(h.Data)) > maxBytes {
+		if size := int64(len(*out) - begin); h.end() > limit || (size > 0 && size+int64(len(h.Data)) > maxBytes) {
 			return false, nil
 		}
 		*out = append(*out, h.Data...)
@@ -252,7 +252,7 @@ func (s *Store) KeptRows(id record.GroupID, index uint64, from record.Offset, ma
 func (s *Store) segmentRows(id record.GroupID, base, index uint64, from record.Offset, maxBytes int64) (rows []KeptRow, err error) {
 	err = s.read(id, func(r *reader) error {
 		rows = nil
-		if r.g.base.Index != base || r.g.compacted == nil && index == base {
+		if r.g.base.Index != base || (r.g.compacted == nil && index == base) {
 			return fmt.Errorf("%w: group %d has no kept section of entry %d", ErrCompacted, id, index)
 		}
 		size := int64(0)

@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"edged/internal/base/finding"
 	"edged/record"
 )
 
@@ -457,8 +458,7 @@ func checkMarker(it iterator, bucket uint32) error {
 }
 
 // adviseRepair is what to do with a store that cannot be opened.
-const adviseRepair = "if this is the only node, run `edgectl repair` on its data directory, which keeps all that is whole; " +
-	"in a larger cluster move the directory away and start this node with an empty one, the other nodes have the data"
+const adviseRepair = finding.AdviseRepair
 
 // writeFormat marks a new store as ours. A crash before it leaves a store without any key,
 // which is new again at the next start.

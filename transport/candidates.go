@@ -36,7 +36,9 @@ func (w *evictionCandidates[C]) add(c C, host string, since time.Time) {
 func (w *evictionCandidates[C]) pick(anyAge bool) (c C, found bool) {
 	var most waiters[C]
 	for _, at := range w.hosts {
-		if (anyAge || time.Since(at.since) > signInGrace) && (at.count > most.count || at.count == most.count && at.since.Before(most.since)) {
+		oldEnough := anyAge || time.Since(at.since) > signInGrace
+		comesFirst := at.count > most.count || (at.count == most.count && at.since.Before(most.since))
+		if oldEnough && comesFirst {
 			most = at
 		}
 	}

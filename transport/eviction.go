@@ -93,7 +93,7 @@ func (p *Pool) victimsLocked(c *claim, pins []pin, pinned *fair.Ledger) (victims
 	larger := slices.DeleteFunc(slices.Clone(pins), func(v pin) bool {
 		s := v.share.standing
 		more := l.Held(s.Holder) > l.Held(h)+need || l.Weight(s.Holder) > l.Weight(h)+float64(need)
-		return v.bytes == 0 || v.share.member == nil || s.Node || !more && !s.Stranger
+		return v.bytes == 0 || v.share.member == nil || s.Node || (!more && !s.Stranger)
 	})
 	slices.SortFunc(larger, func(a, b pin) int {
 		return cmp.Or(cmp.Compare(l.Weight(b.share.standing.Holder), l.Weight(a.share.standing.Holder)), cmp.Compare(b.bytes, a.bytes))

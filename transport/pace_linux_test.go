@@ -96,7 +96,7 @@ func TestWritePieces_waitsForASlowReaderButNotForAStalledOne(t *testing.T) {
 				})
 			}
 			err = WritePieces(nc, slices.Repeat(net.Buffers{make([]byte, 1<<20)}, 64), 64<<10, timeout, func(int64) {})
-			if reads && err != nil || !reads && !errors.Is(err, os.ErrDeadlineExceeded) {
+			if (reads && err != nil) || (!reads && !errors.Is(err, os.ErrDeadlineExceeded)) {
 				t.Errorf("the write ended with %v", err)
 			}
 		})

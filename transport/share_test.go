@@ -126,7 +126,8 @@ func TestPool_evictsALargerHolderThatPinsMemory(t *testing.T) {
 				}
 				go func() { _, _ = p.ShareOf(memberOf("ann", "a"), 1000).Acquire(t.Context(), 600) }() // it ends with the test
 				time.Sleep(2*evictionInterval + time.Millisecond)
-				if why := first.evicted.Load(); (why != nil) != c.want || c.want && !strings.Contains((*why).Error(), `user "hog" at a`) {
+				why := first.evicted.Load()
+				if (why != nil) != c.want || (c.want && !strings.Contains((*why).Error(), `user "hog" at a`)) {
 					t.Errorf("evicted: %v", why)
 				}
 			})

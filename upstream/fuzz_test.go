@@ -213,7 +213,7 @@ func FuzzUploadResponse(f *testing.F) {
 			t.Fatalf("the worker is at %+v after the error %v", w.pos, err)
 		}
 		saved, _ := decodePositions(s.checkpoints[partitionA])
-		if saved.from != 0 || passed && (err != nil || saved.To != 1) {
+		if saved.from != 0 || (passed && (err != nil || saved.To != 1)) {
 			t.Fatalf("the worker is at %+v and the checkpoint at %+v after the error %v", w.pos, saved, err)
 		}
 	})
@@ -265,7 +265,8 @@ func FuzzCheckpoint(f *testing.F) {
 		pos, live := decodePositions(Kept{Note: note})
 		again, liveAgain := decodePositions(pos.encode(live, record.TopicID{}))
 		again.retired = pos.retired // it is not stored
-		if pos.from != 0 || again != pos || (live == nil) != (liveAgain == nil) || live != nil && *live != *liveAgain {
+		if pos.from != 0 || again != pos || (live == nil) != (liveAgain == nil) ||
+			(live != nil && *live != *liveAgain) {
 			t.Fatalf("%+v and %+v became %+v and %+v", pos, live, again, liveAgain)
 		}
 		s, b := newSite(), &scriptedBroker{t: t, key: kmsg.DeleteTopics}

@@ -85,9 +85,9 @@ func (w *worker) packNext(ctx context.Context, pos position) (draft, position, e
 	p, err := w.packBehindHeld(ctx, &behind)
 	age := time.Since(h.refused)
 	switch later := err == nil && p.next > p.from; {
-	case later && !h.stalled && (age < heldMaxAge || h.last && age < limitsMaxAge): // the wait for a slot may be long
+	case later && !h.stalled && (age < heldMaxAge || (h.last && age < limitsMaxAge)): // the wait for a slot may be long
 		return p, behind, nil
-	case later || h.stalled && age >= h.retry:
+	case later || (h.stalled && age >= h.retry):
 		limit := w.refusals.maxRecords
 		w.refusals.maxRecords = 1
 		p, err = w.pack(ctx, pos, -1)
@@ -142,7 +142,10 @@ func (w *worker) packBehindHeld(ctx context.Context, pos *position) (draft, erro
 		if err != nil || p.next == p.from {
 			return draft{}, err
 		}
-		known := p.count() == 0 || len(p.gaps) > 0 || p.count() == 1 && h.tooLarge > 0 && len(p.shrink(p.build())) >= h.tooLarge
+		stillTooLarge := func() bool {
+			return p.count() == 1 && h.tooLarge > 0 && len(p.shrink(p.build())) >= h.tooLarge
+		}
+		known := p.count() == 0 || len(p.gaps) > 0 || stillTooLarge()
 		if !known {
 			return p, nil
 		}

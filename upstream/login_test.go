@@ -83,7 +83,7 @@ func TestCheck_namesTheCause(t *testing.T) {
 		{onlyPlain, as("PLAIN", "word"), ""},
 		{readOnly, plainly, "does not let this node write"},
 	} {
-		if got := checked(t, c.far, c.change); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := checked(t, c.far, c.change); !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}

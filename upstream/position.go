@@ -201,7 +201,7 @@ func decodePositions(k Kept) (pos position, live *position) {
 		live.from, live.retired = n.Live.From, true
 	}
 	n.from, n.retired = k.Offset, true
-	if !n.Spread.fits(k.Offset) || live != nil && live.Spread != nil && !live.Spread.fits(live.Spread.From) {
+	if !n.Spread.fits(k.Offset) || (live != nil && live.Spread != nil && !live.Spread.fits(live.Spread.From)) {
 		return startAt(k.Offset), nil
 	}
 	if n.Spread != nil {

@@ -75,7 +75,9 @@ func (r *route) full(rec record.Record, size int) bool {
 		return false
 	}
 	_, known := r.builders[r.partition(rec.Key)]
-	return !known && len(r.builders) >= r.most || size+sizeOf(rec) > r.bytes || r.most > 1 && rec.Offset-r.from >= maxHeld-1
+	tooManyShares := !known && len(r.builders) >= r.most
+	tooManyHeld := r.most > 1 && rec.Offset-r.from >= maxHeld-1
+	return tooManyShares || size+sizeOf(rec) > r.bytes || tooManyHeld
 }
 
 // take adds a record of the draft, which now has size bytes, to its share.
@@ -86,7 +88,8 @@ func (r *route) take(rec record.Record, size int) {
 	to := r.partition(rec.Key)
 	if r.builders[to] == nil {
 		r.builders[to] = nil
-		if r.most == 1 || len(r.builders) == 1 && size > r.bytes { // no other share follows, so a large record is not copied
+		// No other share follows, so a large record is not copied.
+		if r.most == 1 || (len(r.builders) == 1 && size > r.bytes) {
 			return
 		}
 		r.builders[to] = record.NewBuilder(r.codec, record.MaxBatchBytes)
@@ -125,7 +128,9 @@ func (w *worker) unpacks(p *draft, batch record.Batch) bool {
 	}
 	size := int64(0)
 	for r, err := range batch.Scan(record.ScanOptions{}) { // sizes only
-		if size += r.Size; err != nil || r.Size > maxRecord || p.resend && p.route == nil && size > maxRecord {
+		size += r.Size
+		resendTooLarge := p.resend && p.route == nil && size > maxRecord
+		if err != nil || r.Size > maxRecord || resendTooLarge {
 			return false
 		}
 	}

@@ -41,7 +41,7 @@ func (f fingerprint) advanced(batches []byte, before record.Offset) fingerprint 
 			last, f.Newest = batch, max(f.Newest, batch.MaxTimestamp())
 		}
 	}
-	if last == nil || f.Bytes > 0 && f.Offset >= min(before, last.NextOffset())-1 {
+	if last == nil || (f.Bytes > 0 && f.Offset >= min(before, last.NextOffset())-1) {
 		return f
 	}
 	if sum, ok := sumAt(last, min(before, last.NextOffset())-1); ok {

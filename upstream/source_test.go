@@ -251,7 +251,7 @@ func TestFetchSize_settlesAtWhatTheLinkCarries(t *testing.T) {
 				took = 300*time.Millisecond + time.Duration(size.get())*time.Second/time.Duration(bytesPerSecond)
 				size.adapt(size.get(), int(size.get()), took)
 			}
-			if took > slowSend || took < fastSend && size.get() < maxFetchBytes {
+			if took > slowSend || (took < fastSend && size.get() < maxFetchBytes) {
 				t.Errorf("%d bytes/s, from %d: a fetch has %d bytes and takes %v", bytesPerSecond, start, size.get(), took)
 			}
 		}

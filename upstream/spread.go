@@ -82,7 +82,7 @@ func decodeShares(b []byte) (shares []share) {
 
 // fits reports whether a stored spread, if there is one, can belong to a checkpoint at an offset.
 func (s *spread) fits(offset record.Offset) bool {
-	return s == nil || s.From == offset && s.To > s.From && s.Width > 0
+	return s == nil || (s.From == offset && s.To > s.From && s.Width > 0)
 }
 
 // tooWideFor reports whether the topic of a round, if there is one, was created again with fewer partitions. Such a round

@@ -217,7 +217,7 @@ func checkSpread(t *testing.T, all []*kgo.Record, site string, n, width int, asi
 		}
 		text, _, _ := strings.Cut(string(r.Value), " ")
 		offset, err := strconv.Atoi(text)
-		if before, ok := last[r.Partition]; err != nil || ok && offset <= before {
+		if before, ok := last[r.Partition]; err != nil || (ok && offset <= before) {
 			t.Fatalf("partition %d has offset %s behind %d", r.Partition, text, before)
 		}
 		seen[offset]++
@@ -225,7 +225,9 @@ func checkSpread(t *testing.T, all []*kgo.Record, site string, n, width int, asi
 		if r.Key == nil && keyless < 0 {
 			keyless = r.Partition
 		}
-		if width > 0 && (r.Key == nil && r.Partition != keyless || r.Key != nil && int(r.Partition) != producer.Partition(r, width)) {
+		if width > 0 &&
+			((r.Key == nil && r.Partition != keyless) ||
+				(r.Key != nil && int(r.Partition) != producer.Partition(r, width))) {
 			t.Fatalf("key %q is in partition %d", r.Key, r.Partition)
 		}
 	}
@@ -416,7 +418,7 @@ func TestSite_isOnMarkersAndLargeRecords(t *testing.T) {
 	all := everything(t, far)
 	for _, rec := range all {
 		want := kgo.StickyKeyPartitioner(nil).ForTopic("").Partition(rec, 4)
-		if siteOf(rec) != "plant7" || string(rec.Key) != missingKey && int(rec.Partition) != want {
+		if siteOf(rec) != "plant7" || (string(rec.Key) != missingKey && int(rec.Partition) != want) {
 			t.Errorf("key %q is in partition %d with the headers %q", rec.Key, rec.Partition, rec.Headers)
 		}
 	}
@@ -505,7 +507,7 @@ func TestSpread_liveFirstSendsEachRecordOnce(t *testing.T) {
 			r.loseResponse.Store(int32(i / 5 % 2))
 		}
 		r.step()
-		overtaken = overtaken || r.w.backfill.live && r.w.pos.Spread != nil
+		overtaken = overtaken || (r.w.backfill.live && r.w.pos.Spread != nil)
 	}
 	r.finish()
 	all, distinct := everything(t, far), map[string]bool{}

@@ -43,7 +43,9 @@ func (l timestampLimits) refuses(timestamp int64, now time.Time) bool {
 	if l.clockWrong {
 		return timestamp >= l.from && timestamp < l.to
 	}
-	return timestamp >= 0 && timestamp < l.past || l.future > 0 && timestamp >= l.future && timestamp > now.UnixMilli()
+	tooOld := timestamp >= 0 && timestamp < l.past
+	tooNew := l.future > 0 && timestamp >= l.future && timestamp > now.UnixMilli()
+	return tooOld || tooNew
 }
 
 // present returns the timestamp that replaces a refused one. A node with a wrong clock sends none, which Kafka accepts.

@@ -72,7 +72,7 @@ func (rd *readRequest) read(ctx context.Context, count int, size int64) (readRes
 		if err != nil {
 			return readResult{}, err
 		}
-		if needs == 0 || reserved > 0 && !h.empty() {
+		if needs == 0 || (reserved > 0 && !h.empty()) {
 			rd.memory.shrink(max(reserved-h.size, 0))
 			if shown := rd.readableKeys(); shown != nil { // the rule may be newer than the search
 				h.messages = slices.DeleteFunc(h.messages, func(m client.Message) bool { return !shown(m.Key) })

@@ -105,7 +105,8 @@ func FuzzReadBody(f *testing.F) {
 		if status != 0 && (err == nil || statusOf(err) != status || !strings.Contains(err.Error(), cause)) {
 			t.Fatalf("got %v; want status %d with %q", err, status, cause)
 		}
-		if held := int(x.memory.size); err == nil && held < cap(got) || held > min(max(2*len(got)+1, firstBuffer+1), maxBody+1) {
+		held := int(x.memory.size)
+		if (err == nil && held < cap(got)) || held > min(max(2*len(got)+1, firstBuffer+1), maxBody+1) {
 			t.Fatalf("the lease has %d bytes for a body of %d in a buffer of %d", held, len(got), cap(got))
 		}
 	})
@@ -144,7 +145,7 @@ func FuzzParseBody(f *testing.F) {
 			}
 			return
 		}
-		if n := len(records); n == 0 || n > maxLines || !single && reserved < n*recordCost {
+		if n := len(records); n == 0 || n > maxLines || (!single && reserved < n*recordCost) {
 			t.Fatalf("%d records, %d bytes reserved", n, reserved)
 		}
 		if single && (len(records) != 1 || !bytes.Equal(records[0].Value, body)) {

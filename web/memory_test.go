@@ -50,7 +50,7 @@ func TestPool_stalledClientsHoldUpNobody(t *testing.T) {
 					all.Go(func() { _ = upload(ctx, p, guest, stalled, true) })
 				}
 				synctest.Wait()
-				if p.ledger.Total() > p.limit || stalled == 4 && p.ledger.Total() != 0 {
+				if p.ledger.Total() > p.limit || (stalled == 4 && p.ledger.Total() != 0) {
 					t.Errorf("uploads of %d bytes hold %d", stalled, p.ledger.Total())
 				}
 				for size, within := range map[int]time.Duration{1000: 0, maxBody: 3 * stallTimeout} {

@@ -69,7 +69,7 @@ func unknownParameters(r *http.Request) []string {
 		if plain, err := url.QueryUnescape(name); err == nil {
 			name = plain
 		}
-		if _, err := url.ParseQuery(pair); name == "" || err == nil && slices.Contains(parameters[r.Pattern], name) {
+		if _, err := url.ParseQuery(pair); name == "" || (err == nil && slices.Contains(parameters[r.Pattern], name)) {
 			continue
 		}
 		if name = url.QueryEscape(name[:min(len(name), maxUnknownBytes)]); !slices.Contains(unknown, name) && len(unknown) < maxUnknown {

@@ -86,7 +86,7 @@ func (x *exchange) newReadRequest(ctx context.Context, q *query, stream bool) (*
 	if rd.parseSelection(q, now, stream); q.err != nil {
 		return rd, nil
 	}
-	follows := stream || rd.wait > 0 && (q.Has("from") || rd.group != "")
+	follows := stream || (rd.wait > 0 && (q.Has("from") || rd.group != ""))
 	if s.cfg.Flush != nil && !follows {
 		s.cfg.Flush(ctx, rd.topic)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"edged/internal/access/pairer"
+	"edged/internal/base/finding"
 	"edged/internal/base/when"
 	"edged/internal/data/place"
 	"edged/internal/env"
@@ -140,7 +141,7 @@ func validateConfig(c *cli.Context, cfg config.Config, err error) error {
 	if err != nil {
 		return &config.Error{Faults: []string{"advertise: " + err.Error()}}
 	}
-	text := fmt.Sprintf("the configuration is valid; advertising %s (%s)", place.Host, place.Why)
+	text := fmt.Sprintf("the configuration is valid%s%s (%s)", finding.Advertising, place.Host, place.Why)
 	if place.MayChange {
 		text += " to other nodes if started now; edgectl doctor --all shows the addresses of the running node"
 	}

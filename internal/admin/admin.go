@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"edged/internal/base/detail"
 	"edged/record"
 	"edged/rights"
 )
@@ -48,7 +49,8 @@ func DefineForHistory[Q, A any](name string) Op[Q, A] {
 			return nil
 		}
 		if err := c.OnCluster(Describe); err != nil {
-			return fmt.Errorf("%w; this user needs `edgectl acl allow USER read history:`", err)
+			err = fmt.Errorf("%w; this user needs `edgectl acl allow USER read history:`", err)
+			return detail.Add(err, detail.NoAllowRuleHelps)
 		}
 		return nil
 	}

@@ -57,7 +57,7 @@ func (b *backlog) first() record.Offset {
 func (b *backlog) moveStable(to record.Offset) {
 	b.stable = max(b.stable, to)
 	b.unread.add(b.unstable.cut(to)...)
-	b.overflowed = b.overflowed && len(b.unstable) > 0 || len(b.unstable) >= maxDeferred
+	b.overflowed = (b.overflowed && len(b.unstable) > 0) || len(b.unstable) >= maxDeferred
 }
 
 func (b *backlog) defersAll() bool { return max(len(b.deferred), len(b.topics)) >= maxDeferred }

@@ -24,7 +24,8 @@ func TestSpans_runsKeepTheSetAndAPrefixLosesNothing(t *testing.T) {
 		before, runs := s.cut(20), s.runs(20)
 		whole, prefix := spansOf(20, runs), spansOf(20, runs[:r.IntN(len(runs)+1)])
 		for at := range record.Offset(61) {
-			if before.has(at) != (want[at] && at < 20) || whole.has(at) != (want[at] && at >= 20) || whole.has(at) && !prefix.has(at) {
+			if before.has(at) != (want[at] && at < 20) || whole.has(at) != (want[at] && at >= 20) ||
+				(whole.has(at) && !prefix.has(at)) {
 				t.Fatalf("seed %d, offset %d: %v, %v, %v", seed, at, before, whole, prefix)
 			}
 		}

@@ -323,11 +323,11 @@ func (m *machine) stop() (fx effects, last []*save) {
 		m.leave()
 	}
 	for _, s := range m.sources {
-		if now := m.markOf(s); now != s.saved || m.saving != nil && m.saving.source == s {
+		if now := m.markOf(s); now != s.saved || (m.saving != nil && m.saving.source == s) {
 			last = append(last, &save{s, now, s.checkpoint(m.holder, now, m.pending(s))})
 		}
 	}
-	if !m.saveOwnAt.IsZero() || m.saving != nil && m.saving.source == nil {
+	if !m.saveOwnAt.IsZero() || (m.saving != nil && m.saving.source == nil) {
 		last = append(last, &save{Checkpoint: m.own.checkpoint()})
 	}
 	return m.fx, last

@@ -111,7 +111,7 @@ func connectAny(ctx context.Context, cfg Config, try attempt) (c *conn, failure 
 		if err == nil {
 			return c, nil
 		}
-		if failure == nil || errors.As(failure, new(dialError)) && !errors.As(err, new(dialError)) {
+		if failure == nil || (errors.As(failure, new(dialError)) && !errors.As(err, new(dialError))) {
 			failure = err
 		}
 	}
@@ -241,7 +241,7 @@ func (c *conn) signIn(spec Spec, addr, password string, try attempt) error {
 	case isClosed(err):
 		const advice = "check whether the port needs TLS, and the protocol"
 		return fmt.Errorf("%w (%s); %s %s", errNoConnack, addr, notReadyOr, advice)
-	case errors.Is(err, errNotMQTT) || err == nil && p.Kind != mqtt.CONNACK:
+	case errors.Is(err, errNotMQTT) || (err == nil && p.Kind != mqtt.CONNACK):
 		return setupError{fmt.Errorf("%s does not answer in MQTT; check the port, and whether it needs TLS", addr)}
 	case err != nil:
 		return fmt.Errorf("the connection to the remote broker %s failed: %w", addr, err)

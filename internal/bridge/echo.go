@@ -31,7 +31,8 @@ type echo struct {
 type echoes []echo
 
 func (m *machine) expectEcho(topic string, payload []byte) {
-	if m.link.private || m.spec.Protocol == mqtt.V5 && m.spec.Limits != LimitsAWS {
+	honoursNoLocal := m.spec.Protocol == mqtt.V5 && m.spec.Limits != LimitsAWS
+	if m.link.private || honoursNoLocal {
 		return
 	}
 	if _, comesIn := m.spec.In.ToLocal(topic); comesIn {

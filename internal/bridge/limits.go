@@ -38,7 +38,7 @@ func (l *link) breach(p *mqtt.Packet) string {
 		return fmt.Sprintf("its payload has %d bytes, and AWS IoT Core takes %d", len(p.Payload), awsPayloadBytes)
 	case l.maxPacket > 0 && size > l.maxPacket:
 		return fmt.Sprintf("its packet has %d bytes, and the remote broker takes %d", size, l.maxPacket)
-	case len(p.Topic) > math.MaxUint16 || aws && len(counted) > awsTopicBytes:
+	case len(p.Topic) > math.MaxUint16 || (aws && len(counted) > awsTopicBytes):
 		return fmt.Sprintf("its remote topic has %d bytes, which is too long", len(p.Topic))
 	case aws && strings.Count(counted, "/") > awsSlashes:
 		return fmt.Sprintf("its remote topic %q has more than the %d slashes that AWS IoT Core takes",

@@ -215,7 +215,7 @@ func (m *machine) leaveIfDue() {
 	l := m.link
 	switch {
 	case !l.closing.IsZero():
-		if len(l.flight) == 0 && len(m.arrived) == 0 || m.due(l.closing.Add(linger)) {
+		if (len(l.flight) == 0 && len(m.arrived) == 0) || m.due(l.closing.Add(linger)) {
 			m.leave()
 		}
 	case m.overflowed && len(m.arrived) == 0 && len(l.flight) == 0: // only a new connection brings the dropped messages again

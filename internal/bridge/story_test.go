@@ -166,14 +166,14 @@ func (w *world) step() {
 		if w.open != nil {
 			stable = w.open[0]
 		}
-		if !m.hasRoom() || asked == end && w.source.stable == stable {
+		if !m.hasRoom() || (asked == end && w.source.stable == stable) {
 			break
 		}
 		from := max(asked, w.start)
 		next := min(from+50, end)
 		m.read(w.source, asked, Piece{From: from, Next: next, Messages: w.log[from:next], Unstable: max(next-stable, 0)})
 	}
-	if w.m.queueBytes > 2*maxQueueBytes+awsPayloadBytes || w.m.link != nil && len(w.m.link.flight) > maxFlight {
+	if w.m.queueBytes > 2*maxQueueBytes+awsPayloadBytes || (w.m.link != nil && len(w.m.link.flight) > maxFlight) {
 		w.t.Fatalf("the queue has %d bytes, or too much is in flight", w.m.queueBytes)
 	}
 }

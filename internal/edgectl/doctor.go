@@ -75,7 +75,8 @@ func (f *findings) addJudged(x finding.Finding, where string, names nodeNames) {
 	if x.Severity != verdictOK && x.Do == "" {
 		x.Do = "type: " + events
 	}
-	if before, ok := strings.CutSuffix(x.Do, "run: edgectl doctor"); ok {
+	//nolint:gocritic // Writers and reader share the constant.
+	if before, ok := strings.CutSuffix(x.Do, finding.AskDoctor); ok {
 		x.Do = before + "run: " + events
 	}
 	f.all = append(f.all, placedFinding{Finding: x, where: where, isJudged: true})
@@ -226,7 +227,7 @@ func reportConfig(f *findings, file string, lines []string, err error) {
 	faulty := slices.ContainsFunc(lines, func(line string) bool { return !strings.HasSuffix(line, "permission denied") })
 	switch {
 	case err == nil:
-		valid, _, _ := strings.Cut(text, "; advertising ") // The check "address" asks the running node instead.
+		valid, _, _ := strings.Cut(text, finding.Advertising)
 		f.add("config", here, verdictOK, valid, "")
 	case !faulty:
 		f.add("config", here, verdictWarning, "not checked: "+text, "type: sudo edgectl doctor")

@@ -8,42 +8,36 @@ import (
 	"io"
 	"net"
 	"regexp"
-	"slices"
 	"strings"
 
 	"edged/client"
-	"edged/internal/base/witness"
-	"edged/internal/standby"
+	"edged/internal/base/detail"
 	"edged/record"
 )
 
-// An error of a node crosses the protocol as a code and a text, and several causes share a code. This file is the one
-// place where edgectl reads such a text. It only words messages: exit codes and --json follow the code.
-
-// says reports whether the text of an error has one of the phrases.
-func says(err error, phrases ...string) bool {
-	return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(err.Error(), phrase) })
-}
+// This file words the errors of nodes for people. Exit codes and --json follow the code of an error.
 
 // isOnlyStarting reports whether a node is not ready and gives no reason.
 func isOnlyStarting(err error) bool { return err.Error() == record.ErrNotReady.Message }
 
 // standbyReason returns what a process answers that waits for its disk. what is "" for any other error.
 func standbyReason(err error) (what, do string) {
-	_, reason, waits := strings.Cut(err.Error(), standby.Prefix)
-	if waits {
-		what, do, _ = strings.Cut(standby.Prefix+reason, "; ")
+	e, isOfNode := errors.AsType[*record.Error](err)
+	if isOfNode && detailOf(err) == detail.WaitsForDisk {
+		//nolint:gocritic // This only breaks the line before the advice.
+		what, do, _ = strings.Cut(e.Message, "; ")
 	}
 	return what, do
 }
 
 // atLocalSocket rewords a lost connection that went to the local socket, for which defaultNode only stands in.
 func atLocalSocket(err error) error {
-	const standIn = "connection to " + defaultNode
-	if !says(err, standIn) {
+	lost, isLost := errors.AsType[*client.ConnError](err)
+	if !isLost || lost.Addr != defaultNode {
 		return err
 	}
-	return &namedError{strings.ReplaceAll(err.Error(), standIn, "connection to the local socket"), err}
+	local := &client.ConnError{Addr: "the local socket", Err: lost.Err}
+	return &namedError{strings.ReplaceAll(err.Error(), lost.Error(), local.Error()), err}
 }
 
 // timeoutText matches the client's text for a request that timed out: its name, and the last error if there was one.
@@ -96,18 +90,18 @@ func nextStep(err error) string {
 		return "; `edgectl group list` lists all groups"
 	case is(record.ErrUnknownTransaction):
 		return "; `edgectl transaction list` lists all"
-	case is(record.ErrNotSignedIn) && says(err, record.ErrNotSignedIn.Message):
+	case detailOf(err) == detail.NoSignIn:
 		return " with --user and --password-file, or run edgectl as root on a node and without --node " +
 			"(if edged is no service there: with --node DATA_DIR/edged.sock)"
 	case is(record.ErrNotSignedIn):
 		return "; check --user and its password"
-	case is(record.ErrForbidden) && !says(err, " history", "deny rule", witness.ErrOnlyVotes.Message):
+	case is(record.ErrForbidden) && detailOf(err) != detail.NoAllowRuleHelps:
 		return "; an admin can allow it with edgectl acl allow"
 	case is(record.ErrUnknownUser):
 		return "; `edgectl user list` lists all users"
 	case is(record.ErrTooLarge):
 		return "; send smaller records"
-	case is(record.ErrNotReady) && !is(context.DeadlineExceeded) && !says(err, "damaged"): // That text says what to do.
+	case is(record.ErrNotReady) && !is(context.DeadlineExceeded) && detailOf(err) != detail.DamagedReplica:
 		return "; check that the other nodes are running and reachable"
 	case is(record.ErrTopicExists):
 		return "; `edgectl topic alter` changes it"
@@ -129,6 +123,7 @@ func nextStep(err error) string {
 
 // about puts the subject before an error that does not begin with it.
 func about(kind, name string, err error) error {
+	//nolint:gocritic // This only spares the reader a repeated subject, whatever the words are.
 	if strings.HasPrefix(err.Error(), kind+" ") {
 		return err
 	}

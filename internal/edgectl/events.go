@@ -51,6 +51,7 @@ var clientKinds = []string{
 // concernsCluster reports whether an event is listed although another node has recorded it. Only the nodes that take
 // and give up the shared address record its move.
 func concernsCluster(e wire.NodeEvent) bool {
+	//nolint:gocritic // An event is stored as a kind and a text. Writer and reader share the constant.
 	isMove := e.Kind == board.EventNetwork && strings.Contains(e.Text, sharedaddr.InEvents)
 	return isMove || slices.Contains(clientKinds, e.Kind)
 }

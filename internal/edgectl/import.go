@@ -264,7 +264,7 @@ func (m *move) selectNew(have wire.Users) {
 	}
 	if len(have.Users) > 0 {
 		done[closedMark] = true
-	} else if len(m.users) > 0 || m.plan.Restricted && !done[closedMark] {
+	} else if len(m.users) > 0 || (m.plan.Restricted && !done[closedMark]) {
 		r.Admin = newAdminName()
 	}
 	if err := m.checkFits(have); err != nil {

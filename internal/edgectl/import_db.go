@@ -207,7 +207,7 @@ type dbRefusal struct {
 }
 
 func (im *dbImport) user(name string, port uint16) string {
-	if len(name) > wire.MaxString || !wiremqtt.ValidText(name) || im.verified != nil && !im.verified(name, port) {
+	if len(name) > wire.MaxString || !wiremqtt.ValidText(name) || (im.verified != nil && !im.verified(name, port)) {
 		return ""
 	}
 	return name

@@ -71,7 +71,7 @@ func (f *nodeFiles) journal() string { return f.path + ".imported" }
 // isRestored reports whether the settings file is missing, or as it was before the first import.
 func (f *nodeFiles) isRestored() bool {
 	backup, err := os.ReadFile(f.path + backupSuffix)
-	return f.raw == nil || err == nil && bytes.Equal(backup, f.raw)
+	return f.raw == nil || (err == nil && bytes.Equal(backup, f.raw))
 }
 
 // newCopies returns the copies that are missing or out of date. One that the admin has replaced or deleted stays so.

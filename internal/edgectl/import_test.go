@@ -263,7 +263,8 @@ func TestImportMosquitto_findsWhatKeepsAClusterFromItsFirstUser(t *testing.T) {
 	} {
 		m := move{report: moveReport{Admin: "first"}}
 		m.checkCluster(all, have)
-		if err := m.report.outcome(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		err := m.report.outcome()
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

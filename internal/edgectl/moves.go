@@ -266,7 +266,7 @@ func partitionCancel(c *cli.Context) error {
 		cancel, own := []wire.Move{}, 0
 		for _, m := range moves {
 			switch {
-			case c.NArg() > 0 && m.Topic != c.Args().First() || c.NArg() > 1 && m.Partition != p.Partition:
+			case (c.NArg() > 0 && m.Topic != c.Args().First()) || (c.NArg() > 1 && m.Partition != p.Partition):
 			case m.Requested:
 				m.To = []record.NodeID{}
 				cancel = append(cancel, m)

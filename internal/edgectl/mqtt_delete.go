@@ -137,7 +137,7 @@ func (s mqttSelection) matches(name, user string, since time.Time, topics ...str
 		(s.client == nil || s.client.MatchString(name)) &&
 		(s.filter == "" || slices.ContainsFunc(topics, func(t string) bool { return wiremqtt.Match(s.filter, t) })) &&
 		(s.user == "" || s.user == user) &&
-		(s.before.IsZero() || !since.IsZero() && since.Before(s.before))
+		(s.before.IsZero() || (!since.IsZero() && since.Before(s.before)))
 }
 
 // skippedSessions counts the sessions that are not selected for a reason that the operator may not expect.

@@ -61,6 +61,7 @@ func printPutBack(c *cli.Context, in *putBackInput, out putBackJSON, lacksNothin
 // separateFailures prints all but the last of some joined errors on lines of their own. The result has the text of the
 // last error, or with --json a sentence for each.
 func separateFailures(c *cli.Context, err error) error {
+	//nolint:gocritic // The line breaks are those of errors.Join.
 	if err == nil || !strings.Contains(err.Error(), "\n") {
 		return err
 	}

@@ -35,7 +35,7 @@ func topicWarnings(c *cli.Context, cl *client.Client, name string, warn func(wir
 // alterWarnings says what a change of a topic's settings would cost.
 func alterWarnings(c *cli.Context, cl *client.Client, t wire.Topic, req wire.AlterTopicRequest) []string {
 	warnings := retentionWarnings(c, cl, t, req)
-	if to, set := req.Set["upstream"]; set && to == "" || slices.Contains(req.Unset, "upstream") {
+	if to, set := req.Set["upstream"]; (set && to == "") || slices.Contains(req.Unset, "upstream") {
 		warnings = append(warnings, backlogWarning(c, cl, t)...)
 	}
 	if n, err := strconv.Atoi(req.Set["replication"]); err == nil && n > 0 && n < int(t.Replication) {

@@ -27,7 +27,7 @@ func resetUpstream(c *cli.Context) error {
 
 // skipWarning counts the records between the checkpoints of a group and the new positions.
 func skipWarning(c *cli.Context, cl *client.Client, t wire.Topic, group string, rows []resetRow) []string {
-	if group == "" || group == upstreamGroup && t.Configs["upstream"] == "" {
+	if group == "" || (group == upstreamGroup && t.Configs["upstream"] == "") {
 		return nil
 	}
 	ranges := make([]offsetRange, len(rows))

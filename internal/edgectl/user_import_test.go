@@ -14,7 +14,7 @@ func TestReadMosquitto_neverCutsAFileShort(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := readMosquitto(path, func(text string) (int, error) { return len(text), nil })
-		if (err == nil) != fits || fits && got != size {
+		if (err == nil) != fits || (fits && got != size) {
 			t.Errorf("of %d bytes it read %d: %v", size, got, err)
 		}
 	}

@@ -63,7 +63,7 @@ func (p *Piece) add(tp record.TopicPartition, batch record.Batch, limits Limits)
 		!limits.reached(p.Size+int64(len(batch))+int64(batch.Count()-1)*MessageCost, len(p.Messages)+int(batch.Count())-1)
 	if len(batch) > record.UsualBatchBytes { // its topic takes large records, so every node has to read them
 		limits.Record = max(limits.Record, record.MaxBatchBytes)
-		shares = shares || batch.Codec() == record.None && batch.Count() == 1
+		shares = shares || (batch.Codec() == record.None && batch.Count() == 1)
 	}
 	if p.Messages == nil && shares {
 		p.Messages = make([]client.Message, 0, batch.Count())
@@ -90,7 +90,9 @@ func (p *Piece) add(tp record.TopicPartition, batch record.Batch, limits Limits)
 }
 
 func (l Limits) reached(bytes int64, count int) bool {
-	return l.Bytes > 0 && bytes >= l.Bytes || l.Count > 0 && count >= l.Count
+	enoughBytes := l.Bytes > 0 && bytes >= l.Bytes
+	enoughRecords := l.Count > 0 && count >= l.Count
+	return enoughBytes || enoughRecords
 }
 
 func (p *Piece) skip(tp record.TopicPartition, next record.Offset, err error) {

@@ -71,5 +71,5 @@ func (f *forwarding) ended(tp record.TopicPartition, err error) {
 
 func isFinal(err error) bool {
 	var e *record.Error
-	return errors.Is(err, client.ErrClosed) || errors.As(err, &e) && !e.Retriable
+	return errors.Is(err, client.ErrClosed) || (errors.As(err, &e) && !e.Retriable)
 }

@@ -94,7 +94,7 @@ func (l *Ledger) Report(lost Loss) {
 	defer l.mu.Unlock()
 	l.totals[lost.Kind] += lost.Count
 	e := l.take(lost)
-	if e == nil || e.Ended && !lost.Idle {
+	if e == nil || (e.Ended && !lost.Idle) {
 		e, lost.Idle = &Entry{}, false
 	}
 	if !lost.Idle {
@@ -160,7 +160,7 @@ func (l *Ledger) announce(e *Entry, force bool) {
 	} else if time.Since(e.grownAt) >= quietAfter {
 		pause = 0
 	}
-	if e.Count == e.announced || !force && time.Since(e.announcedAt) < pause {
+	if e.Count == e.announced || (!force && time.Since(e.announcedAt) < pause) {
 		return
 	}
 	text := e.String()
@@ -193,7 +193,8 @@ func (l *Ledger) advance(force bool) []byte {
 	defer l.mu.Unlock()
 	for _, e := range l.entries {
 		l.announce(e, force)
-		if !e.Ended && (time.Since(e.since) >= shownFor || !e.At.IsZero() && l.cfg.Clock().Sub(e.At) >= shownFor) {
+		oldByClock := !e.At.IsZero() && l.cfg.Clock().Sub(e.At) >= shownFor
+		if !e.Ended && (time.Since(e.since) >= shownFor || oldByClock) {
 			e.Ended, l.dirty = true, true
 		}
 	}

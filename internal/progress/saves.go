@@ -21,7 +21,8 @@ type failedSave struct {
 // Save calls write if the file may be due. After a failure it forces a write every saveRetry, until one succeeds.
 func (s *Saves) Save(name string, due bool, write func(force bool) error) {
 	last, failed := (*s)[name]
-	if failed && time.Since(last.at) < saveRetry || !failed && !due {
+	waitsForRetry := failed && time.Since(last.at) < saveRetry
+	if waitsForRetry || (!failed && !due) {
 		return
 	}
 	err := write(failed)

@@ -77,7 +77,8 @@ func TestUniform_aNewMemberTakesOnlyItsShare(t *testing.T) {
 				if m.ID != before[p].ID && m.ID != id {
 					t.Fatalf("seed %d: %v moves between two old members", seed, p)
 				}
-				if extra := len(m.Target) - len(before)/len(g.Members); extra < 0 || extra > 1 || m.ID == id && extra > 0 {
+				extra := len(m.Target) - len(before)/len(g.Members)
+				if extra < 0 || extra > 1 || (m.ID == id && extra > 0) {
 					t.Fatalf("seed %d: one of %d members has %d of %d partitions", seed, len(g.Members), len(m.Target), len(before))
 				}
 			}

@@ -20,8 +20,11 @@ type Protocol struct {
 }
 
 func (c *Classic) equal(o *Classic) bool {
-	return c == o || c != nil && o != nil && c.SessionMs == o.SessionMs &&
-		slices.EqualFunc(c.Protocols, o.Protocols, func(p, q Protocol) bool { return p.Name == q.Name && slices.Equal(p.Metadata, q.Metadata) })
+	if c == o || c == nil || o == nil {
+		return c == o
+	}
+	same := func(p, q Protocol) bool { return p.Name == q.Name && slices.Equal(p.Metadata, q.Metadata) }
+	return c.SessionMs == o.SessionMs && slices.EqualFunc(c.Protocols, o.Protocols, same)
 }
 
 // Named is partition numbers by topic name, as the classic protocol lists them.
@@ -110,7 +113,8 @@ func (g *Group) supports(p Protocol) bool {
 
 // MustJoin reports whether a classic member has a step to take toward its target.
 func (g *Group) MustJoin(m *Member, c Cluster) bool {
-	return m.Epoch != g.Epoch || m.Revoking() || g.topicsDiffer(m, c) || len(m.Held) < len(m.Target) && len(g.free(m)) > 0
+	canTakeMore := func() bool { return len(m.Held) < len(m.Target) && len(g.free(m)) > 0 }
+	return m.Epoch != g.Epoch || m.Revoking() || g.topicsDiffer(m, c) || canTakeMore()
 }
 
 // MayBecomeClassic reports whether all members are classic and have reached their targets. They then have the same

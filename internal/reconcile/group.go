@@ -146,7 +146,7 @@ func (g *Group) Identify(id, instance string) (*Member, error) {
 // partition since then (KIP-1251).
 func (m *Member) MayCommit(epoch int32, p Partition) bool {
 	h, held := m.holding(p)
-	return epoch > 0 && (epoch == m.Epoch || held && h.Since <= epoch && epoch < m.Epoch)
+	return epoch > 0 && (epoch == m.Epoch || (held && h.Since <= epoch && epoch < m.Epoch))
 }
 
 // ReadsPredecessor reports whether a member may still read a deleted topic, whose name now belongs to the topic of p. A
@@ -159,13 +159,13 @@ func (g *Group) ReadsPredecessor(m *Member, name string, p Partition) bool {
 	return slices.ContainsFunc(m.Held, func(h Holding) bool {
 		// Once the group knows the new topic, the old one has no name any more.
 		return h.Number == p.Number && (h.Topic == known.ID ||
-			h.Revoking && !slices.ContainsFunc(g.Topics, func(t Topic) bool { return t.ID == h.Topic }))
+			(h.Revoking && !slices.ContainsFunc(g.Topics, func(t Topic) bool { return t.ID == h.Topic })))
 	})
 }
 
 // Settled reports whether a member has reached its target.
 func (g *Group) Settled(m *Member) bool {
-	return m.Epoch == Away || m.Epoch == g.Epoch && len(m.Held) == len(m.Target) && !m.Revoking()
+	return m.Epoch == Away || (m.Epoch == g.Epoch && len(m.Held) == len(m.Target) && !m.Revoking())
 }
 
 func (g *Group) topic(name string) (Topic, bool) {

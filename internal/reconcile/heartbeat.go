@@ -27,7 +27,7 @@ func (g *Group) Heartbeat(r *Request, c Cluster) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.Epoch == Leaving || r.Epoch == Away && old.Instance == "" {
+	if r.Epoch == Leaving || (r.Epoch == Away && old.Instance == "") {
 		return g.Without(old.ID), nil
 	}
 	if r.Epoch == Away {

@@ -64,7 +64,7 @@ func (g *Group) matches(old, m *Member, r *Request, c Cluster) ([]string, error)
 	}
 	return slices.DeleteFunc(names, func(name string) bool {
 		_, exists := g.lookUp(name, c)
-		return !exists || r.Sees != nil && !r.Sees(name)
+		return !exists || (r.Sees != nil && !r.Sees(name))
 	}), nil
 }
 

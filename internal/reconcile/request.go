@@ -68,7 +68,7 @@ func (r *Request) Check() error {
 	switch {
 	case r.Member == "" && r.Epoch != Joining:
 		return invalid("the member id is empty")
-	case len(r.Member) > MaxIDBytes || len(r.Instance) > MaxIDBytes || r.Rack != nil && len(*r.Rack) > MaxIDBytes:
+	case len(r.Member) > MaxIDBytes || len(r.Instance) > MaxIDBytes || (r.Rack != nil && len(*r.Rack) > MaxIDBytes):
 		return invalid("a member id, instance id or rack has at most %d bytes", MaxIDBytes)
 	case r.Epoch < Away:
 		return invalid("the member epoch is %d", r.Epoch)

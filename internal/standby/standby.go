@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"edged/internal/base/detail"
 	"edged/record"
 	"edged/transport"
 	"edged/transport/wire"
@@ -125,7 +126,7 @@ func (s *Server) answerNative(nc net.Conn) error {
 	var frame bytes.Buffer
 	enc := msgpack.NewEncoder(&frame)
 	const values, wholeConnection = 3, 0 // A frame has a correlation, an error and a body.
-	why := fault{Code: record.ErrNotReady.Code, Message: *s.reason.Load(), Retriable: true}
+	why := fault{Code: record.ErrNotReady.Code, Message: *s.reason.Load(), Retriable: true, Detail: detail.WaitsForDisk}
 	err := errors.Join(enc.EncodeArrayLen(values), enc.EncodeInt(wholeConnection), enc.Encode(why), enc.EncodeNil())
 	if err != nil {
 		return err
@@ -136,7 +137,8 @@ func (s *Server) answerNative(nc net.Conn) error {
 }
 
 type fault struct {
-	Code      string `msgpack:"code"`
-	Message   string `msgpack:"message"`
-	Retriable bool   `msgpack:"retriable"`
+	Code      string      `msgpack:"code"`
+	Message   string      `msgpack:"message"`
+	Retriable bool        `msgpack:"retriable"`
+	Detail    detail.Kind `msgpack:"detail"`
 }

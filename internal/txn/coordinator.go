@@ -265,7 +265,7 @@ func (c *Coordinator) proceed(s *slot) {
 		c.conclude(s)
 	}
 	switch {
-	case s.writing || s.entry != nil && (s.entry.Phase == Ongoing || s.entry.Phase == Ending):
+	case s.writing || (s.entry != nil && (s.entry.Phase == Ongoing || s.entry.Phase == Ending)):
 		c.timed[s.id] = s
 	case c.timed[s.id] == s: // a held request may have made a new slot for the id
 		delete(c.timed, s.id)

@@ -68,7 +68,7 @@ func (c *Coordinator) sendMarkers(s *slot) {
 			continue
 		}
 		m.sendAt = never
-		step := endStep(s.entry.Commit || faultKeepOffsets && m.target.Group != "")
+		step := endStep(s.entry.Commit || (faultKeepOffsets && m.target.Group != ""))
 		c.cfg.Send(Order{m.target, step, s.entry.Producer, s.entry.Serial, s.owner}, func(err error) {
 			if c.closed {
 				return

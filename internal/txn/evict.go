@@ -72,7 +72,8 @@ func (c *Coordinator) victims() (victims []*slot) {
 	}
 	var longest []int64
 	for _, uses := range all {
-		if slices.Sort(uses); len(uses) > len(longest) || len(uses) == len(longest) && uses[0] < longest[0] {
+		slices.Sort(uses)
+		if len(uses) > len(longest) || (len(uses) == len(longest) && uses[0] < longest[0]) {
 			longest = uses
 		}
 	}

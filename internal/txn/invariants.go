@@ -8,10 +8,11 @@ func (c *Coordinator) CheckWrite(id string, next *Entry) error {
 	if c == nil || c.slots[id] == nil {
 		return nil
 	}
+	goesOn := next != nil && (next.Phase == Ongoing || next.Phase == Ending)
 	switch s := c.slots[id]; {
 	case s.phase() == Ending:
 		return fmt.Errorf("the decision of %.80q would be replaced before all its markers are written", id)
-	case s.phase() == Ongoing && (next == nil || next.Serial != s.entry.Serial || next.Phase != Ongoing && next.Phase != Ending):
+	case s.phase() == Ongoing && (!goesOn || next.Serial != s.entry.Serial):
 		return fmt.Errorf("the open transaction of %.80q would be replaced without a decision", id)
 	}
 	return nil

@@ -273,7 +273,7 @@ func (c *Coordinator) abort(id string, serial int64, r *request) {
 		c.answer(r, stateError("the transaction of %.80q is committed, and ends when all its partitions have a leader", id))
 	case s.phase() == Ending:
 		c.answer(r, nil)
-	case s.phase() != Ongoing || serial != 0 && serial != s.entry.Serial:
+	case s.phase() != Ongoing || (serial != 0 && serial != s.entry.Serial):
 		c.answer(r, stateError("transactional id %.80q has no open transaction", id))
 	default:
 		c.fence(s, s.entry.Producer, func(err error) {

@@ -65,7 +65,7 @@ func (s *story) carryOut(o Order) error {
 		s.held[o.Target][o.Producer.ID] = h
 	}
 	order := cmp.Or(cmp.Compare(o.Producer.Epoch, h.epoch), cmp.Compare(o.Serial, h.serial))
-	switch ended := order < 0 || order == 0 && !h.open; {
+	switch ended := order < 0 || (order == 0 && !h.open); {
 	case ended && o.Step == Open:
 		return record.ErrFencedProducer
 	case ended, order == 0 && o.Step == Open:

@@ -30,7 +30,7 @@ func (v *validator) mqttSessions() {
 	}
 	count := func(name string, n int) {
 		// A Config that a program has written without the field has 0, and gets the default.
-		if n < 0 || n > maxMQTTCount || n == 0 && v.c.Source(name) != "default" {
+		if n < 0 || n > maxMQTTCount || (n == 0 && v.c.Source(name) != "default") {
 			v.fault(name, "is %d; write a number from 1 to %d", n, maxMQTTCount)
 		}
 	}

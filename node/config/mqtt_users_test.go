@@ -19,7 +19,7 @@ func TestMQTTUsers_areReadWholeOrRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		users, err := c.MQTTLogins()
-		if fits && len(users) != count || !fits && !strings.Contains(fmt.Sprint(err), "larger than 2 MiB") {
+		if (fits && len(users) != count) || (!fits && !strings.Contains(fmt.Sprint(err), "larger than 2 MiB")) {
 			t.Errorf("of %d users it read %d: %v", count, len(users), err)
 		}
 	}

@@ -54,7 +54,8 @@ func TestValidate_certificatesForClients(t *testing.T) {
 	} {
 		c := Default()
 		tc.change(&c)
-		if err := c.Validate(); (err == nil) != (tc.fault == "") || err != nil && !strings.Contains(err.Error(), tc.fault) {
+		err := c.Validate()
+		if (err == nil) != (tc.fault == "") || (err != nil && !strings.Contains(err.Error(), tc.fault)) {
 			t.Errorf("case %d: %v, want %q", i, err, tc.fault)
 		}
 	}

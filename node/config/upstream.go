@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -152,9 +153,9 @@ func (v *validator) upstream() {
 	case v.c.UpstreamCert != "" && v.c.UpstreamTLS == upstreamPlain:
 		v.fault("upstream-cert", "has no effect while upstream-tls is off; set that to on")
 	default:
-		if _, err := v.c.UpstreamKeys(); err != nil {
-			option, cause, _ := strings.Cut(err.Error(), " ")
-			v.fault("upstream-"+option, "%s", cause)
+		_, err := v.c.UpstreamKeys()
+		if bad, isBad := errors.AsType[*keyfile.OptionError](err); isBad {
+			v.fault("upstream-"+bad.Option, "%s", bad.Fault.Error())
 		}
 	}
 	if v.c.UpstreamCA != "" && v.c.UpstreamTLS == upstreamPlain {

@@ -75,10 +75,11 @@ func (j *Joiner) tickFormation(ctx context.Context, joinErrors []string) error {
 	j.mu.Lock()
 	text := j.mu.form.Status(peers)
 	j.mu.Unlock()
+	trouble := ""
 	if len(peers)+1 < j.Settings.BootstrapExpect {
-		text = j.withJoinErrors(text, joinErrors)
+		trouble = j.trouble(joinErrors)
 	}
-	j.setState(gossip.StateWaiting, text)
+	j.setState(gossip.StateWaiting, text, trouble)
 	var wg sync.WaitGroup
 	for _, e := range out.Send {
 		wg.Go(func() { j.askFormation(ctx, e) })

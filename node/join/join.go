@@ -13,7 +13,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
@@ -71,6 +70,7 @@ type Joiner struct {
 		form  *metadata.Formation // nil for a node that only joins
 		state gossip.State
 		text  string
+		base  string // text without the join errors
 	}
 	final    chan struct{}    // wakes Run when the proposal is final
 	warnings joinErrorLimiter // owned by Run
@@ -93,12 +93,12 @@ func (j *Joiner) Text() string {
 	return j.mu.text
 }
 
-func (j *Joiner) setState(state gossip.State, text string) {
+func (j *Joiner) setState(state gossip.State, base, trouble string) {
+	text := base + trouble
 	j.mu.Lock()
-	base, _, _ := strings.Cut(text, joinErrorSeparator)
-	before, _, _ := strings.Cut(j.mu.text, joinErrorSeparator)
 	changed := j.mu.state != state || j.mu.text != text
-	baseChanged := j.mu.state != state || base != before
+	baseChanged := j.mu.state != state || base != j.mu.base
+	j.mu.base = base
 	stateChanged := j.mu.state != state
 	j.mu.state, j.mu.text = state, text
 	j.mu.Unlock()
@@ -106,7 +106,7 @@ func (j *Joiner) setState(state gossip.State, text string) {
 		j.Status(text)
 	}
 	if baseChanged {
-		j.Logger.Info(base) // withJoinErrors logs the errors, at a lower rate
+		j.Logger.Info(base) // trouble logs the errors, at a lower rate
 	}
 	if stateChanged {
 		j.Node.Announce()
@@ -160,7 +160,7 @@ func (j *Joiner) resume(ctx context.Context, cluster record.ClusterID) error {
 	if err := j.Node.StartHost(cluster); err != nil {
 		return err
 	}
-	j.setState(gossip.StateMember, "member of cluster "+cluster.String())
+	j.setState(gossip.StateMember, "member of cluster "+cluster.String(), "")
 	return nil
 }
 
@@ -185,7 +185,8 @@ func (j *Joiner) step(ctx context.Context) (done bool, err error) {
 		}
 	}
 	if !j.forming() {
-		j.setState(gossip.StateJoining, j.withJoinErrors("waiting for a node of the cluster at one of the join addresses to let this node in", joinErrors))
+		const text = "waiting for a node of the cluster at one of the join addresses to let this node in"
+		j.setState(gossip.StateJoining, text, j.trouble(joinErrors))
 		return false, nil
 	}
 	return false, j.tickFormation(ctx, joinErrors)
@@ -239,7 +240,7 @@ func (j *Joiner) becomeMember(ctx context.Context, cluster record.ClusterID, a *
 	if err := j.Identity.Update(func(id *storage.Identity) { id.Cluster = cluster }); err != nil {
 		return err
 	}
-	j.setState(gossip.StateMember, "member of cluster "+cluster.String())
+	j.setState(gossip.StateMember, "member of cluster "+cluster.String(), "")
 	j.Node.Wake()
 	return nil
 }

@@ -42,17 +42,17 @@ const joinErrorSeparator = "; trouble: "
 // maxJoinErrors bounds the addresses in one warning.
 const maxJoinErrors = 3
 
-// withJoinErrors appends the current join errors to a status line, and logs them if a warning is due.
-func (j *Joiner) withJoinErrors(text string, joinErrors []string) string {
+// trouble returns the current join errors as the end of a status line, and logs them if a warning is due.
+func (j *Joiner) trouble(joinErrors []string) string {
 	lines := slices.Concat(joinErrors, j.gossip.Troubles())
 	summary := strings.Join(brief.Capped(lines, maxJoinErrors), "; ")
 	if j.warnings.due(summary != "") {
 		j.Logger.Warn("this node cannot join: " + summary)
 	}
 	if summary == "" {
-		return text
+		return ""
 	}
-	return text + joinErrorSeparator + summary
+	return joinErrorSeparator + summary
 }
 
 // withoutPorts returns the text of an error without the connection's addresses. The local port changes with each

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"edged/internal/base/detail"
 	"edged/internal/history/truetime"
 	"edged/metadata"
 	"edged/partition"
@@ -143,7 +144,7 @@ func (srv *Server) CheckBatch(topic string, b record.Batch) error {
 	}
 	if most := t.Configs.MaxMessageBytes; int64(len(b)) > int64(most) {
 		const text = "a batch of %d bytes, the topic takes %d (max.message.bytes): %w"
-		return fmt.Errorf(text, len(b), most, record.ErrTooLarge)
+		return detail.AddNumber(fmt.Errorf(text, len(b), most, record.ErrTooLarge), detail.BatchSize, int64(len(b)))
 	}
 	if t.Configs.LogAppendTime {
 		return checkKeys(t, b)
@@ -218,7 +219,8 @@ func checkKeys(t *metadata.Topic, b record.Batch) error {
 			return record.TooLargeToRead(err)
 		}
 		if i++; r.Key == nil {
-			return fmt.Errorf("%w: record %d of the batch has no key, and topic %q is compacted", record.ErrInvalidRequest, i, t.Name)
+			const text = "%w: record %d of the batch has no key, and topic %q is compacted"
+			return detail.Add(fmt.Errorf(text, record.ErrInvalidRequest, i, t.Name), detail.NoKey)
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"edged/consumergroup"
+	"edged/internal/base/finding"
 	"edged/internal/progress"
 	"edged/metadata"
 	"edged/partition"
@@ -219,7 +220,7 @@ func (s *groupLogs) report() {
 	var blocked []progress.Blocked
 	add := func(g record.GroupID, err error) {
 		task := "the coordinator of the groups in " + s.srv.View.GroupText(g)
-		blocked = append(blocked, progress.Blocked{Task: task, Err: err, Advice: "run: edgectl doctor"})
+		blocked = append(blocked, progress.Blocked{Task: task, Err: err, Advice: finding.AskDoctor})
 	}
 	for g, l := range s.led {
 		if l.c == nil {

@@ -37,7 +37,7 @@ func TestTopicSettings_showAnEmptyCleanupPolicyAsStored(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range topicSettings(given, configs) {
-		if want, set := given[s.Name]; set != s.Explicit || set && s.Value != want || !set && s.Value != s.Default {
+		if want, set := given[s.Name]; set != s.Explicit || (set && s.Value != want) || (!set && s.Value != s.Default) {
 			t.Errorf("%+v", s)
 		}
 	}

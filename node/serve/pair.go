@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"edged/internal/base/finding"
 	"edged/internal/base/quorum"
 	"edged/metadata"
 	"edged/node/cluster"
@@ -14,6 +15,12 @@ import (
 
 // Pair describes a cluster in which two nodes hold the records. It returns the zero value for any other cluster.
 func (srv *Server) Pair() wire.Pair {
+	pair, _ := srv.PairWithState()
+	return pair
+}
+
+// PairWithState is Pair, and also returns its text without the advice.
+func (srv *Server) PairWithState() (_ wire.Pair, state string) {
 	v := srv.View
 	return describePair(pairState{
 		p: v.Picture(), voters: v.Voters(record.MetadataGroup), up: v.Up(), self: v.Self(), leader: v.MetadataLeader(),
@@ -31,12 +38,20 @@ type pairState struct {
 	first, second *metadata.Node // set by describePair
 }
 
-func describePair(s pairState) wire.Pair {
+// pairText is what a wire.Pair says in words.
+type pairText struct {
+	// state is also an event. The advice is left to the status, because an event is still shown when the cluster has
+	// changed.
+	state, advice string
+	toCheck       [2]record.NodeID
+}
+
+func describePair(s pairState) (_ wire.Pair, state string) {
 	p, voters := s.p, s.voters
 	nodes := p.DataNodes()
 	leaving := slices.ContainsFunc(p.NodesSorted(), func(n *metadata.Node) bool { return n.Leaving && len(p.ReplicasOn(n.ID)) > 0 })
 	if len(nodes) != 2 || leaving || len(voters) == 0 || !p.Enabled(record.StaleMarks) {
-		return wire.Pair{}
+		return wire.Pair{}, ""
 	}
 	s.first, s.second = nodes[0], nodes[1]
 	if s.second.Name < s.first.Name {
@@ -53,13 +68,22 @@ func describePair(s pairState) wire.Pair {
 	if s.lender() != nil || !s.up[s.leader] {
 		out.FirstMayFail, out.SecondMayFail = false, false
 	}
-	if out.Text = s.trouble(); out.Text == "" {
-		out.Well, out.Text = true, s.promise(out)
+	text := s.trouble()
+	if text.state == "" {
+		out.Well = true
+		text = s.promise(out)
 	}
 	if single := singleReplicas(p); single > 0 && out.Well {
-		out.Text = fmt.Sprintf("Topics with replication 1 stop with their node (%s). %s", units.Count(single, "partition"), out.Text)
+		const format = "Topics with replication 1 stop with their node (%s). %s"
+		text.state = fmt.Sprintf(format, units.Count(single, "partition"), text.state)
 	}
-	return out
+	out.Text = text.state
+	if text.advice != "" {
+		out.Text += " " + text.advice
+	}
+	out.ToCheck = text.toCheck[0]
+	out.AlsoToCheck = text.toCheck[1]
+	return out, text.state
 }
 
 // node returns a copy of a node whose Name is what texts call the node, or nil if the node is not known.
@@ -93,8 +117,9 @@ func (s pairState) goesOnAlone(n, other *metadata.Node) bool {
 	return s.up[n.ID] && s.p.Behind(n.ID) == 0 && s.decidesWithout(other.ID)
 }
 
-// trouble says what is wrong and what to do, "" if all is well.
-func (s pairState) trouble() string {
+// trouble says what is wrong and what to do. The result is empty if all is well.
+func (s pairState) trouble() pairText {
+	first, second := s.first.Name, s.second.Name
 	both := [][2]*metadata.Node{{s.first, s.second}, {s.second, s.first}}
 	for _, n := range both {
 		if s.up[n[0].ID] && !s.up[n[1].ID] {
@@ -102,74 +127,98 @@ func (s pairState) trouble() string {
 		}
 	}
 	if !s.up[s.first.ID] {
-		return fmt.Sprintf("%s and %s are away, and only they hold records. Check that they are running and reachable.",
-			s.first.Name, s.second.Name)
+		return pairText{
+			state:   fmt.Sprintf("%s and %s are away, and only they hold records.", first, second),
+			advice:  "Check that they are running and reachable.",
+			toCheck: [2]record.NodeID{s.first.ID, s.second.ID},
+		}
 	}
 	for _, n := range both {
 		if s.p.Behind(n[0].ID) > 0 {
-			return fmt.Sprintf("%s is not in sync: some records are on the disk of %s only. Do not stop %[2]s.", n[0].Name, n[1].Name)
+			const state = "%s is not in sync: some records are on the disk of %s only."
+			return pairText{state: fmt.Sprintf(state, n[0].Name, n[1].Name), advice: "Do not stop " + n[1].Name + "."}
 		}
 	}
 	for _, id := range s.voters {
 		if n := s.node(id); n != nil && !s.up[id] {
-			return fmt.Sprintf("The witness %s is away. Check that it is running and reachable before you stop %s or %s.",
-				n.Name, s.first.Name, s.second.Name)
+			return pairText{
+				state:   fmt.Sprintf("The witness %s is away.", n.Name),
+				advice:  fmt.Sprintf("Check that it is running and reachable before you stop %s or %s.", first, second),
+				toCheck: [2]record.NodeID{id},
+			}
 		}
 	}
 	if s.lender() != nil || !s.decidesWithout(s.second.ID) {
-		return fmt.Sprintf("The vote on the metadata is moving between %s and %s. Stop neither.", s.first.Name, s.second.Name)
+		state := fmt.Sprintf("The vote on the metadata is moving between %s and %s.", first, second)
+		return pairText{state: state, advice: "Stop neither."}
 	}
 	if !s.up[s.leader] {
-		return fmt.Sprintf("The metadata has no leader. Stop neither %s nor %s. If that lasts, run: edgectl doctor", s.first.Name, s.second.Name)
+		advice := fmt.Sprintf("Stop neither %s nor %s. If that lasts, %s", first, second, finding.AskDoctor)
+		return pairText{state: "The metadata has no leader.", advice: advice}
 	}
-	return ""
+	return pairText{}
 }
 
 // alone describes a node whose partner is not connected with this node.
-func (s pairState) alone(n, away *metadata.Node) string {
+func (s pairState) alone(n, away *metadata.Node) pairText {
 	led := s.up[s.leader]
 	switch {
 	case s.p.IsWitness(s.self) && (!led || s.p.Behind(away.ID)+s.p.Behind(n.ID) == 0):
 		// Nothing shows that the two have lost each other.
-		return fmt.Sprintf("The witness %s has no connection with %s. Check that %[2]s is running and reachable. Do not stop %s.",
-			s.node(s.self).Name, away.Name, n.Name)
+		return pairText{
+			state:   fmt.Sprintf("The witness %s has no connection with %s.", s.node(s.self).Name, away.Name),
+			advice:  fmt.Sprintf("Check that %s is running and reachable. Do not stop %s.", away.Name, n.Name),
+			toCheck: [2]record.NodeID{away.ID},
+		}
 	case !s.goesOnAlone(n, away):
 		return s.waits(n, away)
 	case !led:
 		// The witness is connected, but may vote for the other node.
-		return fmt.Sprintf("%s has no connection with %s, and has not taken over. If that lasts, %[2]s may be going on alone: "+
-			"check the network between them, and do not stop %[2]s.", n.Name, away.Name)
+		const advice = "If that lasts, %s may be going on alone: check the network between them, and do not stop %[1]s."
+		return pairText{
+			state:  fmt.Sprintf("%s has no connection with %s, and has not taken over.", n.Name, away.Name),
+			advice: fmt.Sprintf(advice, away.Name),
+		}
 	}
-	return fmt.Sprintf("%s goes on without %s. New records are on one disk only.", n.Name, away.Name)
+	return pairText{state: fmt.Sprintf("%s goes on without %s. New records are on one disk only.", n.Name, away.Name)}
 }
 
 // waits describes a node that cannot go on without its partner.
-func (s pairState) waits(n, away *metadata.Node) string {
-	text, missing, lost := fmt.Sprintf("%s waits for %s.", n.Name, away.Name), away.Name, "it is"
+func (s pairState) waits(n, away *metadata.Node) pairText {
+	text := pairText{state: fmt.Sprintf("%s waits for %s.", n.Name, away.Name), toCheck: [2]record.NodeID{away.ID}}
+	missing, lost := away.Name, "it is"
 	if s.p.Behind(n.ID) > 0 {
-		text = fmt.Sprintf("%s waits for %s, which may have newer records.", n.Name, away.Name)
+		text.state = fmt.Sprintf("%s waits for %s, which may have newer records.", n.Name, away.Name)
 	} else if i := slices.IndexFunc(s.voters, s.p.IsWitness); i >= 0 && !s.up[s.voters[i]] {
 		missing += " or the witness " + s.node(s.voters[i]).Name
-		text, lost = n.Name+" waits for a second vote.", "both are"
+		lost = "both are"
+		text.state = n.Name + " waits for a second vote."
+		text.toCheck[1] = s.voters[i]
 	}
 	if s.p.Behind(away.ID) > 0 {
-		text += " Partitions that still have a leader write to one disk only."
+		text.state += " Partitions that still have a leader write to one disk only."
 	}
 	command := "edgectl node recover"
 	if s.decidesWithout(away.ID) {
 		argument := cluster.NamesIn(s.p).Argument(away.ID)
 		command = fmt.Sprintf("edgectl node remove --force %s, and then edgectl node recover", argument)
 	}
-	return fmt.Sprintf("%s Check that %s is running and reachable. If %s permanently lost, run on %s: %s",
-		text, missing, lost, n.Name, command)
+	const advice = "Check that %s is running and reachable. If %s permanently lost, run on %s: %s"
+	text.advice = fmt.Sprintf(advice, missing, lost, n.Name, command)
+	return text
 }
 
 // promise says which node may fail while all is well.
-func (s pairState) promise(pair wire.Pair) string {
+func (s pairState) promise(pair wire.Pair) pairText {
+	first, second := s.first.Name, s.second.Name
 	if pair.FirstMayFail {
-		return fmt.Sprintf("Either %s or %s may fail: the other goes on, with the vote of the witness.", s.first.Name, s.second.Name)
+		const state = "Either %s or %s may fail: the other goes on, with the vote of the witness."
+		return pairText{state: fmt.Sprintf(state, first, second)}
 	}
-	return fmt.Sprintf("%s may fail: %s goes on. If %[2]s is lost, run on %[1]s: edgectl node recover", s.second.Name, s.first.Name)
+	return pairText{
+		state:  fmt.Sprintf("%s may fail: %s goes on.", second, first),
+		advice: fmt.Sprintf("If %s is lost, run on %s: edgectl node recover", first, second),
+	}
 }
 
 // singleReplicas counts the partitions of topics that ask for one replica.

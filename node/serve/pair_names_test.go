@@ -19,7 +19,8 @@ func TestPair_advisesACommandThatWorksForOddOrEqualNames(t *testing.T) {
 		mark := metadata.Mark{Winner: part.Replicas[1], Stale: part.Replicas[0], Number: 1}
 		p = twoNodes(t, false, &metadata.RegisterNode{NodeInfo: renamed},
 			&metadata.MarkStale{Marks: []metadata.GroupMark{{Group: part.Group, Mark: mark}}})
-		text := describePair(seenBy(p, "abw", "aw", 'a')).Text
+		pair, _ := describePair(seenBy(p, "abw", "aw", 'a'))
+		text := pair.Text
 		if !strings.Contains(text, want) || !strings.Contains(text, "edgectl node remove --force 2,") {
 			t.Errorf("the second node is called %q: %s", name, text)
 		}

@@ -75,7 +75,7 @@ func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
 		{"abw", "bw", true, false, false, false, "b waits for a, which may have newer records."},
 		{"abw", "w", false, false, false, false, "a and b are away"},
 	} {
-		got := describePair(seenBy(twoNodes(t, x.stale), x.voters, x.up, rune(x.up[0])))
+		got, _ := describePair(seenBy(twoNodes(t, x.stale), x.voters, x.up, rune(x.up[0])))
 		if got.FirstMayFail != x.first || got.SecondMayFail != x.second || got.Well != x.well || (got.OneDisk > 0) != x.stale ||
 			!strings.Contains(got.Text, x.text) {
 			t.Errorf("%+v: %+v", x, got)
@@ -85,7 +85,7 @@ func TestPair_saysWhichNodeMayFailAndWhatToDo(t *testing.T) {
 
 func TestPair_promisesNothingWhileALentVoteReturns(t *testing.T) {
 	p := twoNodes(t, false, &metadata.LendVote{Node: 1})
-	if got := describePair(seenBy(p, "b", "ab", 'b')); got.Well || got.FirstMayFail || got.SecondMayFail {
+	if got, _ := describePair(seenBy(p, "b", "ab", 'b')); got.Well || got.FirstMayFail || got.SecondMayFail {
 		t.Errorf("%+v", got)
 	}
 }
@@ -108,9 +108,28 @@ func TestPair_claimsOnlyWhatTheAnsweringNodeKnows(t *testing.T) {
 		{"b stopped after the witness", "abw", "a", '-', true, "Partitions that still have a leader write to one disk only."},
 		{"the witness would not do", "abw", "b", '-', true, "b waits for a, which may have newer records. Check that a is running and reachable. If it is"},
 	} {
-		got := describePair(seenBy(twoNodes(t, x.stale), x.voters, x.up, x.leader))
-		if got.Well || !strings.Contains(got.Text, x.text) || x.leader == '-' && (got.FirstMayFail || got.SecondMayFail) {
+		got, _ := describePair(seenBy(twoNodes(t, x.stale), x.voters, x.up, x.leader))
+		if got.Well || !strings.Contains(got.Text, x.text) ||
+			(x.leader == '-' && (got.FirstMayFail || got.SecondMayFail)) {
 			t.Errorf("%s: %+v", x.name, got)
+		}
+	}
+}
+
+func TestPair_hasFieldsForWhatItsTextSays(t *testing.T) {
+	for up, want := range map[string]struct {
+		state   string
+		toCheck [2]record.NodeID
+	}{
+		"abw": {state: "Either a or b may fail: the other goes on, with the vote of the witness."},
+		"ab":  {"The witness w is away.", [2]record.NodeID{3}},
+		"a":   {"a waits for a second vote.", [2]record.NodeID{2, 3}},
+		"w":   {"a and b are away, and only they hold records.", [2]record.NodeID{1, 2}},
+	} {
+		pair, state := describePair(seenBy(twoNodes(t, false), "abw", up, rune(up[0])))
+		toCheck := [2]record.NodeID{pair.ToCheck, pair.AlsoToCheck}
+		if state != want.state || toCheck != want.toCheck || !strings.HasPrefix(pair.Text, state) {
+			t.Errorf("with %s: %q, %+v", up, state, pair)
 		}
 	}
 }

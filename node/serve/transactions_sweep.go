@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/consumergroup"
+	"edged/internal/base/finding"
 	"edged/internal/progress"
 	"edged/internal/txn"
 	"edged/metadata"
@@ -98,7 +99,7 @@ func (s *groupLogs) blockedTransactions(ctx context.Context) (blocked []progress
 			blocked = append(blocked, progress.Blocked{
 				Task:   fmt.Sprintf("the end of transaction %d of %.80q", b.Serial, b.ID),
 				Err:    fmt.Errorf("%s: %w", s.srv.targetText(b.Target), b.Err),
-				Advice: "its producer waits; run: edgectl doctor",
+				Advice: "its producer waits; " + finding.AskDoctor,
 			})
 		}
 	}
@@ -134,7 +135,7 @@ func (srv *Server) endForgotten(ctx context.Context, held []heldTransaction) (bl
 		if err != nil {
 			blocked = append(blocked, progress.Blocked{
 				Task: fmt.Sprintf("the end of transaction %d of producer %d in %s", h.Serial, h.Producer.ID, srv.targetText(h.target)),
-				Err:  err, Advice: "run: edgectl doctor",
+				Err:  err, Advice: finding.AskDoctor,
 			})
 		}
 	}

@@ -58,7 +58,9 @@ func isWitness(c, own *x509.Certificate, nodes []*metadata.Node) bool {
 	named := func(witness bool) bool {
 		return slices.ContainsFunc(nodes, func(n *metadata.Node) bool { return n.Name == name && n.Witness == witness })
 	}
-	return witness.Marked(c) || named(true) && !named(false) && (own == nil || own.Subject.CommonName != name)
+	hasOwnName := own != nil && own.Subject.CommonName == name
+	namesOnlyWitness := named(true) && !named(false) && !hasOwnName
+	return witness.Marked(c) || namesOnlyWitness
 }
 
 // needsCertificates reports whether only a certificate makes a node. That holds once this node has one, except during the

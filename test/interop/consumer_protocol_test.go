@@ -19,7 +19,8 @@ import (
 func TestConsumerProtocol(t *testing.T) {
 	t.Parallel()
 	for _, known := range kafkaClients {
-		if !slices.Contains([]string{"java", "confluent", "kgo"}, known.name) || !chosen(known.name) || short && known.name != "kgo" {
+		if !slices.Contains([]string{"java", "confluent", "kgo"}, known.name) || !chosen(known.name) ||
+			(short && known.name != "kgo") {
 			continue
 		}
 		t.Run(known.name, func(t *testing.T) {

@@ -84,7 +84,7 @@ func TestMQTTLinks(t *testing.T) {
 func (f *fleet) subscribed() error {
 	for _, m := range f.members {
 		m.link.mu.Lock()
-		ready := m.link.ledger.subscribed || m.kind == mosquittoPub && m.link.ledger.connects > 0
+		ready := m.link.ledger.subscribed || (m.kind == mosquittoPub && m.link.ledger.connects > 0)
 		m.link.mu.Unlock()
 		if !ready {
 			return fmt.Errorf("%v has not", m)

@@ -148,7 +148,7 @@ func connectionsGoThroughTheProxy(t *testing.T, c *cloud) {
 	const hidden = "kafka.invalid:9092"
 	var toLeader atomic.Int64
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodConnect || r.Host != hidden && r.Host != c.broker.Scram256 {
+		if r.Method != http.MethodConnect || (r.Host != hidden && r.Host != c.broker.Scram256) {
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
@@ -233,7 +233,8 @@ func commandsComeFromNewPartitions(t *testing.T, c *cloud) {
 	eventually(t, "writing to the new partition", func() error {
 		return newEndpoint(t, c.addr).cl.ProduceSync(t.Context(), &kgo.Record{Topic: far, Partition: 1, Value: []byte("after")}).FirstErr()
 	})
-	if all := s.read("commands", 2); len(all) != 2 || string(all[0].Value) != "after" && string(all[1].Value) != "after" {
+	all := s.read("commands", 2)
+	if len(all) != 2 || (string(all[0].Value) != "after" && string(all[1].Value) != "after") {
 		t.Errorf("%d records, the first two are %q and %q", len(all), all[0].Value, all[1].Value)
 	}
 }

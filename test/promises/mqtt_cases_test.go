@@ -131,7 +131,7 @@ func subscriptionsCase(name string, v5 bool, waiting []string) mqttCase {
 		}
 		got := c.expect(want)
 		for _, m := range got[name+"/plain"] {
-			if m.qos != 2 || v5 && !slices.Equal(m.properties, []string{subscriptionID + "\x07"}) {
+			if m.qos != 2 || (v5 && !slices.Equal(m.properties, []string{subscriptionID + "\x07"})) {
 				t.Errorf("%+v; want QoS 2 and, with MQTT 5, subscription id 7", m)
 			}
 		}

@@ -230,7 +230,7 @@ func (c *mqttClient) await(kind byte) packet {
 // awaitAnswer waits for a PUBACK, PUBREC, PUBREL or PUBCOMP that reports success.
 func (c *mqttClient) awaitAnswer(kind byte, id uint16) {
 	c.t.Helper()
-	if p := c.await(kind); p.id() != id || len(p.body) > 2 && p.body[2] >= 0x80 {
+	if p := c.await(kind); p.id() != id || (len(p.body) > 2 && p.body[2] >= 0x80) {
 		c.t.Fatalf("the packet of type %d for id %d is %q", kind, id, p.body)
 	}
 }

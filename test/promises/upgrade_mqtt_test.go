@@ -100,7 +100,7 @@ func (s *subscriber) connect(t testing.TB, n *node) {
 // catchUp reads until the subscriber has all that it should have. Without acknowledge, the messages stay in flight.
 func (s *subscriber) catchUp(acknowledge bool) {
 	s.t.Helper()
-	for !maps.EqualFunc(s.got, s.want, slices.Equal) || acknowledge && len(s.unreleased) > 0 {
+	for !maps.EqualFunc(s.got, s.want, slices.Equal) || (acknowledge && len(s.unreleased) > 0) {
 		p, err := s.next(publish, pubrel)
 		if err != nil {
 			s.t.Fatalf("%s on %s has %q, want %q; unreleased are %v: %v", s.options.id, s.node.name, s.got, s.want, s.unreleased, err)

@@ -68,7 +68,7 @@ func (q *call) topicsFrom(ctx context.Context, req *kmsg.DescribeTopicPartitions
 	}
 	names = distinct(names)
 	switch {
-	case from.Partition < 0 || req.Cursor != nil && len(names) > 0 && !slices.Contains(names, from.Topic):
+	case from.Partition < 0 || (req.Cursor != nil && len(names) > 0 && !slices.Contains(names, from.Topic)):
 		for _, name := range names {
 			topics = append(topics, askedTopic{Topic{Name: name}, kerr.InvalidRequest})
 		}

@@ -59,7 +59,7 @@ func (s *Server) mayEnter(who rights.Who, op rights.Operation, group string, use
 // check.
 func (g groupGuard) onMember(ctx context.Context, id MemberIdentity) (checked bool, err error) {
 	groups := g.topicsIfNeeded(rights.Read, id.Group)
-	if groups == nil || id.Member == "" && id.Instance == "" {
+	if groups == nil || (id.Member == "" && id.Instance == "") {
 		return false, nil
 	}
 	topics, found, err := groups.MemberTopics(ctx, id)
@@ -156,7 +156,7 @@ func (g groupGuard) onCommit(ctx context.Context, req CommitOffsetsRequest) erro
 func (g groupGuard) completeAssignments(ctx context.Context, req SyncGroupRequest) ([]GroupAssignment, error) {
 	p := g.c.s.cfg.Desk.Policy()
 	groups, ok := g.g.(GroupTopics)
-	if !ok || !p.Closed() || len(req.Assignments) == 0 && p.IsTrustedWith(g.c.Who, rights.Read, req.Group) {
+	if !ok || !p.Closed() || (len(req.Assignments) == 0 && p.IsTrustedWith(g.c.Who, rights.Read, req.Group)) {
 		return req.Assignments, nil
 	}
 	use, err := groups.GroupUse(ctx, req.Group)

@@ -68,7 +68,7 @@ func (f *fetchOp) openProxied() {
 // outdated reports whether a proxied fetch that has nothing yet must ask the leaders again.
 func (f *fetchOp) outdated() bool {
 	return f.conn.proxying && f.total == 0 && f.conn.ctx.Err() == nil &&
-		(f.rechecks && f.ctx.Err() != nil || slices.ContainsFunc(f.parts, func(p fetchPart) bool {
+		((f.rechecks && f.ctx.Err() != nil) || slices.ContainsFunc(f.parts, func(p fetchPart) bool {
 			r, ok := p.reader.(ProxyReader)
 			return ok && r.Moved()
 		}))

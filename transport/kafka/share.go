@@ -35,7 +35,8 @@ func (c *conn) Standing() transport.Standing {
 func (c *conn) Pinned() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.writing.Elapsed() > 0 || c.mu.serial && time.Since(c.opened)-time.Duration(c.lastRequest.Load()) >= longWait {
+	waitsLong := c.mu.serial && time.Since(c.opened)-time.Duration(c.lastRequest.Load()) >= longWait
+	if c.writing.Elapsed() > 0 || waitsLong {
 		return math.MaxInt64
 	}
 	return 0

@@ -74,7 +74,9 @@ func (n *leaderNames) of(node record.NodeID) record.NodeID {
 // node's reach, the client is sent there.
 func (n *leaderNames) leaderOf(p Partition) record.NodeID {
 	for _, e := range n.detours.Hidden {
-		if !n.redirected && (p.Leader == e.ID || p.Leader == record.NoNode && slices.Contains(p.Replicas, e.ID)) {
+		leads := p.Leader == e.ID
+		mayLead := p.Leader == record.NoNode && slices.Contains(p.Replicas, e.ID)
+		if !n.redirected && (leads || mayLead) {
 			return n.listedAs(e.ID)
 		}
 	}
@@ -126,7 +128,8 @@ func (l *recentClients) age(client string) time.Duration {
 // localClient returns the name of a proxied client, unless this node has redirected it.
 func (c *conn) localClient() (client string, ok bool) {
 	who, names := c.who.Load(), c.names.Load()
-	if who == nil || names != nil && names.redirected {
+	redirected := names != nil && names.redirected
+	if who == nil || redirected {
 		return "", false
 	}
 	return *who, true

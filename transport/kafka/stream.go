@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/semaphore"
 
+	"edged/internal/base/detail"
 	"edged/record"
 	"edged/rights"
 )
@@ -111,7 +112,8 @@ func (s *stream) partition(req *kmsg.ProduceRequest, t *kmsg.ProduceRequestTopic
 		out.Default()
 		out.Partition = in.Partition
 		const format = "a batch of %d bytes is more than the topic takes (max.message.bytes): %w"
-		s.answerPartition(t.Topic, out, unwritten(fmt.Errorf(format, size, record.ErrTooLarge)))
+		err := detail.AddNumber(fmt.Errorf(format, size, record.ErrTooLarge), detail.BatchSize, int64(size))
+		s.answerPartition(t.Topic, out, unwritten(err))
 		return
 	}
 	weight := min(size, s.roomSize)

@@ -1,11 +1,13 @@
 package mqtt
 
 import (
+	"cmp"
 	"encoding/binary"
 	"io"
 	"slices"
 	"strings"
 
+	"edged/internal/base/detail"
 	"edged/internal/base/filter"
 )
 
@@ -106,7 +108,8 @@ func ReadHeader(r io.ByteReader, limit int) (first byte, length int, err error) 
 		}
 	}
 	if length > limit {
-		return 0, 0, fault(TooLarge, "a packet of %d bytes is over the limit of %d bytes", length, limit)
+		err := fault(TooLarge, "a packet of %d bytes is over the limit of %d bytes", length, limit)
+		return 0, 0, detail.Add(err, detail.PacketSize)
 	}
 	return first, length, nil
 }
@@ -200,7 +203,7 @@ func (r *reader) connect(p *Packet) {
 	if (unused && c.Version != V31) || qos == 3 {
 		r.fail(Malformed, "the flags of CONNECT are %#x", flags)
 	} else if hasOnlyPassword && !r.v5 {
-		r.fail(Malformed, "the client sends a password without a user name")
+		r.failWith(detail.PasswordWithoutUser, Malformed, "the client sends a password without a user name")
 	}
 	if r.v5 {
 		p.Properties = r.properties(CONNECT)
@@ -213,7 +216,7 @@ func (r *reader) connect(p *Packet) {
 		}
 		w.Topic, w.Payload = r.text(), slices.Clone(r.data())
 		if err := CheckTopic(w.Topic); err != nil {
-			r.fail(BadTopic, "in the will, %v", err)
+			r.failForTopic(BadTopic, "in the will, ", err)
 		}
 		c.Will = w
 	}
@@ -233,7 +236,7 @@ func (r *reader) publish(p *Packet, flags byte) {
 	if p.QoS == 3 {
 		r.fail(Malformed, "the flags of PUBLISH are %d", flags)
 	}
-	p.Topic = r.namedText("the topic ")
+	p.Topic = r.namedText("the topic ", detail.BadTopic)
 	if p.QoS > 0 {
 		p.ID = r.id()
 	}
@@ -242,7 +245,7 @@ func (r *reader) publish(p *Packet, flags byte) {
 	}
 	if r.err == nil && (p.Topic != "" || !r.v5) { // an alias may stand for it
 		if err := CheckTopic(p.Topic); err != nil {
-			r.fail(ProtocolError, "%v", err)
+			r.failForTopic(ProtocolError, "", err)
 		}
 	}
 	p.Payload = r.take(len(r.b))
@@ -267,9 +270,9 @@ func (r *reader) filters(p *Packet, version byte) {
 		p.Properties = r.properties(p.Kind)
 	}
 	for len(r.b) > 0 && r.err == nil {
-		f := Filter{Filter: r.namedText("the filter ")}
+		f := Filter{Filter: r.namedText("the filter ", detail.BadTopic)}
 		if f.Filter == "" || !filter.Valid(f.Filter) || strings.Count(f.Filter, "/") > maxSlashes {
-			r.fail(Malformed, "%v", CheckFilter(f.Filter))
+			r.failForTopic(Malformed, "", CheckFilter(f.Filter))
 		}
 		if p.Kind == SUBSCRIBE {
 			o := r.byte()
@@ -364,9 +367,17 @@ type reader struct {
 	err error
 }
 
-func (r *reader) fail(code Code, format string, args ...any) {
+func (r *reader) fail(code Code, format string, args ...any) { r.failWith("", code, format, args...) }
+
+// failForTopic gives an error of CheckTopic or CheckFilter the code that the standard has for its place.
+func (r *reader) failForTopic(code Code, prefix string, err error) {
+	kind, _ := detail.Of(err)
+	r.failWith(cmp.Or(kind, detail.BadTopic), code, "%s%v", prefix, err)
+}
+
+func (r *reader) failWith(kind detail.Kind, code Code, format string, args ...any) {
 	if r.err == nil {
-		r.err = fault(code, format, args...)
+		r.err = detail.Add(fault(code, format, args...), kind)
 	}
 	r.b = nil
 }
@@ -428,13 +439,13 @@ func (r *reader) id() uint16 {
 
 func (r *reader) data() []byte { return r.take(int(r.uint16())) }
 
-func (r *reader) text() string { return r.namedText("") }
+func (r *reader) text() string { return r.namedText("", "") }
 
-// namedText reads a string. The error for an invalid string begins with prefix.
-func (r *reader) namedText(prefix string) string {
+// namedText reads a string. The error for an invalid string begins with prefix, and has a detail of that kind.
+func (r *reader) namedText(prefix string, kind detail.Kind) string {
 	s := string(r.data())
 	if !ValidText(s) {
-		r.fail(Malformed, "%s%.80q is not valid UTF-8 text", prefix, s)
+		r.failWith(kind, Malformed, "%s%.80q is not valid UTF-8 text", prefix, s)
 	}
 	return s
 }

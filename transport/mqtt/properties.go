@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+
+	"edged/internal/base/detail"
 )
 
 // Property is the id of a property of MQTT 5.
@@ -162,7 +164,8 @@ func (r *reader) properties(in Kind) Properties {
 		case v.Number == 0 && (v.ID == ReceiveMax || v.ID == MaximumPacketSize || v.ID == SubscriptionID):
 			sub.fail(Malformed, "property %d is 0", v.ID)
 		case v.ID == ResponseTopic && strings.ContainsAny(v.Text, "+#"): // MQTT-3.3.2-14
-			sub.fail(ProtocolError, "the Response Topic %.80q has a wildcard, which only filters may have", v.Text)
+			const text = "the Response Topic %.80q has a wildcard, which only filters may have"
+			sub.failWith(detail.Wildcard, ProtocolError, text, v.Text)
 		case len(out) == maxProperties:
 			sub.fail(Quota, "a packet has more than the %d properties that are allowed", maxProperties)
 		}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"edged/internal/base/detail"
 	"edged/internal/base/filter"
 )
 
@@ -25,7 +26,8 @@ func CheckTopic(topic string) error {
 		return fault(BadTopic, "the topic %.80q has %d bytes and %d levels, but at most %d and %d are allowed",
 			topic, len(topic), strings.Count(topic, "/")+1, MaxTopicBytes, MaxTopicLevels)
 	case strings.ContainsAny(topic, "+#"):
-		return fault(BadTopic, "the topic %.80q has a wildcard, which only filters may have", topic)
+		err := fault(BadTopic, "the topic %.80q has a wildcard, which only filters may have", topic)
+		return detail.Add(err, detail.Wildcard)
 	case !ValidText(topic):
 		return fault(BadTopic, "the topic %.80q is not valid UTF-8 text", topic)
 	}
@@ -41,7 +43,8 @@ func CheckFilter(topicFilter string) error {
 		return fault(BadFilter, "the filter %.80q is empty, not valid UTF-8 text, or has more than %d bytes or %d levels", topicFilter, MaxTopicBytes, MaxTopicLevels)
 	}
 	if !filter.Valid(topicFilter) {
-		return fault(BadFilter, "the filter %.80q has a wildcard inside a level, or a # that is not its end", topicFilter)
+		const text = "the filter %.80q has a wildcard inside a level, or a # that is not its end"
+		return detail.Add(fault(BadFilter, text, topicFilter), detail.Wildcard)
 	}
 	return nil
 }

@@ -115,7 +115,8 @@ func TestIsNode_takesNoCertificateOfAUsualRecipe(t *testing.T) {
 		other := loadAtBirth(files, node.opts)
 		_, _, asServer := connect(t, other.Accept, func(nc net.Conn) error { _, err := node.DialNode(t.Context(), nc); return err })
 		for _, err := range []error{node.IsNode(c), asServer, other.CheckNode()} {
-			if tc.node && err != nil || !tc.node && (!errors.Is(err, ErrNotNode) || !strings.Contains(err.Error(), "tls-node-name")) {
+			if (tc.node && err != nil) ||
+				(!tc.node && (!errors.Is(err, ErrNotNode) || !strings.Contains(err.Error(), "tls-node-name"))) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -170,7 +171,7 @@ func TestAccept_refusesVersionsBelowTheMinimum(t *testing.T) {
 	}{{0, tls.VersionTLS11, false}, {0, tls.VersionTLS12, true}, {tls.VersionTLS13, tls.VersionTLS12, false}, {tls.VersionTLS13, tls.VersionTLS13, true}} {
 		k := loadAtBirth(files, Options{MinVersion: tc.minimum})
 		_, err, _ := connect(t, k.AcceptClient, device(&tls.Config{MinVersion: tls.VersionTLS10, MaxVersion: tc.client}, nil))
-		if (err == nil) != tc.ok || err != nil && !strings.Contains(err.Error(), "tls-min-version") {
+		if (err == nil) != tc.ok || (err != nil && !strings.Contains(err.Error(), "tls-min-version")) {
 			t.Errorf("%+v: %v", tc, err)
 		}
 	}
@@ -219,7 +220,7 @@ func TestOptions_giveClientsACertificateAndAnAuthorityOfTheirOwn(t *testing.T) {
 		client, node bool
 	}{{cluster.files("node"), true, true}, {cluster.files("client"), true, false}, {devices.files("node"), true, false}, {public.files("client"), false, false}} {
 		c, err, _ := connect(t, k.Accept, device(showing(tc.files), nil))
-		if (err == nil) != tc.client || err == nil && (k.IsNode(c) == nil) != tc.node {
+		if (err == nil) != tc.client || (err == nil && (k.IsNode(c) == nil) != tc.node) {
 			t.Errorf("%+v: %v", tc, err)
 		}
 	}

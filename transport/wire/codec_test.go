@@ -13,6 +13,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"edged/internal/base/detail"
 	"edged/record"
 )
 
@@ -316,4 +317,19 @@ func FuzzResponse(f *testing.F) {
 			_ = r.Decode(m) // any error is fine, a panic is not
 		}
 	})
+}
+
+func TestFault_carriesItsDetail(t *testing.T) {
+	frame, err := encodeResponse(1, detail.AddNumber(record.ErrTooLarge, detail.BatchSize, 7), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	response, err := ParseResponse(bytes.Join(frame.Pieces, nil)[lengthSize:])
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := response.Err
+	if kind, number := detail.Of(got); kind != detail.BatchSize || number != 7 || !errors.Is(got, record.ErrTooLarge) {
+		t.Errorf("%v has the detail %q with %d", got, kind, number)
+	}
 }

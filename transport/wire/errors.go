@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"edged/internal/base/brief"
+	"edged/internal/base/detail"
 	"edged/record"
 )
 
@@ -34,6 +35,10 @@ func (w *walker) writeFault(err error) {
 	if errors.As(err, &nl) {
 		fields = 6
 	}
+	kind, number := detail.Of(err)
+	if kind != "" {
+		fields += 2
+	}
 	w.fail(w.enc.EncodeMapLen(fields))
 	w.pair("code", func() error { return w.enc.EncodeString(record.Code(err)) })
 	w.pair("message", func() error { return w.enc.EncodeString(shorten(err.Error())) })
@@ -43,6 +48,10 @@ func (w *walker) writeFault(err error) {
 		w.pair("addr", func() error { return w.enc.EncodeString(nl.Addr) })
 		w.pair("epoch", func() error { return w.enc.EncodeInt(int64(nl.Epoch)) })
 	}
+	if kind != "" {
+		w.pair("detail", func() error { return w.enc.EncodeString(string(kind)) })
+		w.pair("number", func() error { return w.enc.EncodeInt(number) })
+	}
 }
 
 func (w *walker) pair(key string, value func() error) {
@@ -51,7 +60,7 @@ func (w *walker) pair(key string, value func() error) {
 }
 
 // readFault gives a *record.NotLeaderError for its code and a *record.Error for any other,
-// which equals the sentinel of the same code.
+// which equals the sentinel of the same code. A detail wraps that error.
 func (w *walker) readFault() error {
 	if w.peekNil() {
 		w.fail(w.dec.DecodeNil())
@@ -64,8 +73,9 @@ func (w *walker) readFault() error {
 	}
 	e := &record.Error{Code: record.ErrInternal.Code}
 	nl := &record.NotLeaderError{Leader: record.NoNode, Epoch: record.NoEpoch}
+	var more faultDetail
 	for range n {
-		w.element(func() { w.faultField(e, nl) })
+		w.element(func() { w.faultField(e, nl, &more) })
 	}
 	switch {
 	case w.err != nil:
@@ -73,10 +83,16 @@ func (w *walker) readFault() error {
 	case e.Code == record.CodeNotLeader:
 		return nl
 	}
-	return e
+	return detail.AddNumber(e, detail.Kind(more.kind), more.number)
 }
 
-func (w *walker) faultField(e *record.Error, nl *record.NotLeaderError) {
+// faultDetail is what package detail adds to an error.
+type faultDetail struct {
+	kind   string
+	number int64
+}
+
+func (w *walker) faultField(e *record.Error, nl *record.NotLeaderError, more *faultDetail) {
 	switch string(w.take(MaxString)) {
 	case "code":
 		w.str(&e.Code)
@@ -90,6 +106,10 @@ func (w *walker) faultField(e *record.Error, nl *record.NotLeaderError) {
 		w.str(&nl.Addr)
 	case "epoch":
 		num(w, &nl.Epoch)
+	case "detail":
+		w.str(&more.kind)
+	case "number":
+		num(w, &more.number)
 	default:
 		w.skip(1, maxSkipDepth)
 	}

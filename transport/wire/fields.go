@@ -308,6 +308,9 @@ func (m *findingMessage) walk(w *walker) {
 	w.str(&m.What)
 	w.str(&m.Do)
 	list(w, &m.Explains, func(n *record.NodeID) { num(w, n) })
+	w.str((*string)(&m.Detail))
+	w.str(&m.Limit)
+	num(w, &m.Percent)
 }
 
 func (m *Port) walk(w *walker) {

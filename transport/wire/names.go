@@ -66,6 +66,9 @@ func shownFinding(r admin.Reader, f Finding) Finding {
 	if !r.Sees(about) {
 		f.What = summary
 		f.Do = admin.Withheld
+		f.Detail = "" // These fields say what the texts say.
+		f.Limit = ""
+		f.Percent = 0
 	}
 	return f
 }

@@ -13,6 +13,9 @@ type Pair struct {
 	OneDisk       int32  `json:"one_disk"` // partitions of two replicas whose newest records are on one disk; internal ones too
 	Well          bool   `json:"well"`     // all voters are connected, and both nodes are in sync
 	Text          string `json:"text"`     // the same in sentences, with what to do
+	// ToCheck and AlsoToCheck are the nodes that Text tells the owner to check. 0 is no node.
+	ToCheck     record.NodeID `json:"-"`
+	AlsoToCheck record.NodeID `json:"-"`
 }
 
 func (m *Pair) walk(w *walker) {
@@ -23,4 +26,6 @@ func (m *Pair) walk(w *walker) {
 	num(w, &m.OneDisk)
 	w.boolean(&m.Well)
 	w.str(&m.Text)
+	num(w, &m.ToCheck)
+	num(w, &m.AlsoToCheck)
 }

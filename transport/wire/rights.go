@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"edged/internal/access/permit"
+	"edged/internal/base/detail"
 	"edged/internal/base/witness"
 	"edged/record"
 	"edged/rights"
@@ -21,7 +22,7 @@ func (c *conn) signedIn(api API) error {
 		return record.ErrNotReady
 	}
 	c.s.cfg.Desk.Refused(*c.who.Load(), "sent a native request without being signed in")
-	return record.ErrNotSignedIn
+	return detail.Add(record.ErrNotSignedIn, detail.NoSignIn)
 }
 
 // nodeClientName is the name in the hello of a node, of every release; see package anywhere.
@@ -32,7 +33,7 @@ const nodeClientName = "another node"
 // attacks. In a cluster with users, signedIn stops a client that has only the name.
 func (c *conn) isNode(name string) bool {
 	by := c.who.Load().By
-	return name == nodeClientName && (by == rights.Node || by == rights.Nothing && !c.s.cfg.NodesHaveCertificates())
+	return name == nodeClientName && (by == rights.Node || (by == rights.Nothing && !c.s.cfg.NodesHaveCertificates()))
 }
 
 func (c *conn) onTopic(op rights.Operation, name string) error {
@@ -54,7 +55,7 @@ func (c *conn) OnCluster(op rights.Operation) error {
 // explain words the refusal of a witness, for which no rule can be added.
 func (c *conn) explain(err error) error {
 	if err != nil && c.who.Load().By == rights.Witness {
-		return witness.ErrOnlyVotes
+		return detail.Add(witness.ErrOnlyVotes, detail.NoAllowRuleHelps)
 	}
 	return err
 }

@@ -31,7 +31,9 @@ func OfCluster(known []ledger.Certificate, revoked []Revocation) (all []Entry) {
 			e.Warning = e.ValidUntil.Sub(time.Unix(k.DueAt, 0))
 		}
 		if i := slices.IndexFunc(revoked, func(r Revocation) bool {
-			return r.Name == "" && r.Sum == k.Sum || r.Name != "" && r.Name == k.Name && r.Until == math.MaxInt64 && !k.Allowed
+			bySum := r.Name == "" && r.Sum == k.Sum
+			byName := r.Name != "" && r.Name == k.Name && r.Until == math.MaxInt64 && !k.Allowed
+			return bySum || byName
 		}); i >= 0 {
 			e.State, shown[i] = Revoked, true
 		}

@@ -96,7 +96,9 @@ func (s slot) setting(c keyfile.Cert) string {
 func (s slot) warning(c keyfile.Cert) time.Duration {
 	count, byHand := 0, c.Equal(s.Node)
 	for _, o := range s.Certs {
-		byHand = byHand || c.Kind != keyfile.Leaf && bytes.Equal(o.RawIssuer, c.RawSubject) && o.NotAfter.After(c.NotAfter.AddDate(0, 0, 1))
+		isIssuer := c.Kind != keyfile.Leaf && bytes.Equal(o.RawIssuer, c.RawSubject)
+		expiresFirst := o.NotAfter.After(c.NotAfter.AddDate(0, 0, 1))
+		byHand = byHand || (isIssuer && expiresFirst)
 		if o.Option != c.Option || o.Kind != c.Kind {
 			continue
 		}

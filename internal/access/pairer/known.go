@@ -246,11 +246,15 @@ func (s *Service) change(ctx context.Context, c ledger.Change) error {
 	}
 	return s.View.Await(ctx, func(p *metadata.Picture) bool {
 		l := p.Ledger()
-		return l.Generation != c.Generation || c.Next == nil && (!c.Finish || int(l.Serving)+1 >= len(l.Authorities)) &&
-			!slices.ContainsFunc(c.Add, func(add ledger.Certificate) bool {
-				k, _ := l.Find(add.Sum)
-				return s.lacks(l, add) || add.Allowed && !k.Allowed
-			})
+		if l.Generation != c.Generation {
+			return true
+		}
+		isPending := func(add ledger.Certificate) bool {
+			k, _ := l.Find(add.Sum)
+			return s.lacks(l, add) || (add.Allowed && !k.Allowed)
+		}
+		finished := !c.Finish || int(l.Serving)+1 >= len(l.Authorities)
+		return c.Next == nil && finished && !slices.ContainsFunc(c.Add, isPending)
 	})
 }
 

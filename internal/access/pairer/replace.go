@@ -160,12 +160,14 @@ func (s *Service) MayRemove(ctx context.Context, id record.NodeID) error {
 		return nil
 	}
 	ring, err := s.keyring(secure.Pair{})
-	if err != nil || !ring.OnCards() || ring.CanSign() && id != s.View.Self() {
+	if err != nil || !ring.OnCards() || (ring.CanSign() && id != s.View.Self()) {
 		return err
 	}
 	answers := s.shareWithAll(ctx, ring, 0)
-	if a, ok := answers[id]; ok && !a.CanSign ||
-		slices.ContainsFunc(p.NodesSorted(), func(n *metadata.Node) bool { return n.ID != id && answers[n.ID].CanSign }) {
+	answer, answered := answers[id]
+	holdsNoKey := answered && !answer.CanSign
+	otherCanSign := func(n *metadata.Node) bool { return n.ID != id && answers[n.ID].CanSign }
+	if holdsNoKey || slices.ContainsFunc(p.NodesSorted(), otherCanSign) {
 		return nil
 	}
 	return refuse("%s may have the only ca.key, which pairs new nodes. Start and upgrade all nodes, so that it passes the key on, "+

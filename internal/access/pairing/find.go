@@ -87,7 +87,7 @@ func Broadcasts(bound netip.Addr, ports ...uint16) (out []Broadcast) {
 		addrs, _ := in.Addrs() // likewise
 		for _, a := range addrs {
 			p, err := netip.ParsePrefix(a.String())
-			if err != nil || bound.IsValid() && !bound.IsUnspecified() && bound != p.Addr() {
+			if err != nil || (bound.IsValid() && !bound.IsUnspecified() && bound != p.Addr()) {
 				continue
 			}
 			for _, port := range ports {

@@ -128,7 +128,7 @@ func (k *Keyring) CanSign() bool { return k.keyOf(k.Newest()).pem != nil }
 
 // OnCards reports whether nodes have stored the key of the newest authority. Its dates tell that pairing made it.
 func (k *Keyring) OnCards() bool {
-	return k.CanSign() || k.Newest().NotBefore.Equal(validFrom) && k.Newest().NotAfter.Equal(validUntil)
+	return k.CanSign() || (k.Newest().NotBefore.Equal(validFrom) && k.Newest().NotAfter.Equal(validUntil))
 }
 
 // Keys returns the keys of the authorities in PEM, the newest first.

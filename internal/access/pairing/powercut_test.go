@@ -31,7 +31,8 @@ func TestJoin_powerCutAtEachOperation(t *testing.T) {
 			must(t, err)
 			_, noIdentity := after.Read("identity", maxFileBytes)
 			secret, _ := In(after, Dir).Read(secretFile, maxFileBytes)
-			if joined := dir != ""; committed && !joined || joined != (noIdentity != nil) || joined != (len(secret) > 0) {
+			joined := dir != ""
+			if (committed && !joined) || joined != (noIdentity != nil) || joined != (len(secret) > 0) {
 				t.Fatalf("committed: %v, joined: %v, secret %q, old identity: %v", committed, joined, secret, noIdentity)
 			}
 		}

@@ -5,6 +5,7 @@ package permit
 import (
 	"fmt"
 
+	"edged/internal/base/detail"
 	"edged/internal/base/resource"
 	"edged/login"
 	"edged/record"
@@ -74,5 +75,6 @@ func Batches(d *login.Desk, who rights.Who, op rights.Operation, topic string, b
 
 func refuse(d *login.Desk, who rights.Who, format string, args ...any) error {
 	d.Refused(who, format, args...)
-	return fmt.Errorf("%w: %s %s", record.ErrForbidden, who.Name, fmt.Sprintf(format, args...))
+	err := fmt.Errorf("%w: %s %s", record.ErrForbidden, who.Name, fmt.Sprintf(format, args...))
+	return detail.Add(err, detail.NoAllowRuleHelps)
 }

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 
+	"edged/internal/base/detail"
 	"edged/record"
 )
 
@@ -109,10 +108,11 @@ func OfBatch(topic string, partition int32, err error) Cause {
 		named = topic
 	}
 	cause := Cause{Kind: Limit}
+	kind, number := detailOf(err)
 	badLZ4, isBadLZ4 := errors.AsType[*record.LZ4Error](err)
 	switch {
 	case errors.Is(err, record.ErrTooLarge):
-		cause.Advice = adviseBatchSize(named, err)
+		cause.Advice = adviseBatchSize(named, number)
 	case errors.Is(err, record.ErrInvalidTimestamp):
 		cause.Advice = "Set the client's clock, and give timestamps in milliseconds. " +
 			"`edgectl topic describe " + named + "` shows the topic's limits."
@@ -122,7 +122,7 @@ func OfBatch(topic string, partition int32, err error) Cause {
 		cause.Kind = UnknownTopic
 		cause.Advice = "Let the client choose the partition. " +
 			"`edgectl topic describe " + named + "` lists the partitions."
-	case errors.Is(err, record.ErrInvalidRequest) && strings.Contains(err.Error(), "has no key"):
+	case kind == detail.NoKey:
 		cause.Kind = Malformed
 		cause.Advice = "Give each record a key, because a compacted topic keeps the newest record of each key."
 	case isBadLZ4:
@@ -137,22 +137,18 @@ func OfBatch(topic string, partition int32, err error) Cause {
 	return cause
 }
 
-// batchSize finds the size of a batch in the error of its topic's limit. Only that text comes from another node.
-var batchSize = regexp.MustCompile(`a batch of (\d+) bytes.*\(max\.message\.bytes\)`)
-
-// adviseBatchSize offers the next whole MiB as the topic's limit, if a topic can have that limit.
-func adviseBatchSize(topic string, err error) string {
+// adviseBatchSize offers the next whole MiB as the topic's limit, if a topic can have that limit. size is 0 if it is
+// not known.
+func adviseBatchSize(topic string, size int64) string {
 	const (
 		mib        = 1 << 20
 		largestMiB = 16
 		smaller    = "Make the client send smaller records and batches"
 	)
-	found := batchSize.FindStringSubmatch(err.Error())
-	if found == nil {
+	if size == 0 {
 		return smaller + "."
 	}
-	size, err := strconv.ParseInt(found[1], 10, 64)
-	if err != nil || size > largestMiB*mib {
+	if size > largestMiB*mib {
 		return fmt.Sprintf("%s. No topic takes more than %d MiB.", smaller, largestMiB)
 	}
 	const raise = ", or raise the limit: `edgectl topic alter %s --config max.message.bytes=%dMiB`"

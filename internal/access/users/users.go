@@ -198,7 +198,7 @@ func (reg *Registry) changeRules(ctx context.Context, c *metadata.ChangeRules) e
 // isMisreadByOlder reports whether release 98a7dfe8 would withhold what a rule allows, and so remove subscriptions.
 func isMisreadByOlder(r rights.Rule) bool {
 	set, _ := resource.CutSet(r.Name)
-	return r.Kind == rights.Message && (set != "" || r.Prefix && r.Deny)
+	return r.Kind == rights.Message && (set != "" || (r.Prefix && r.Deny))
 }
 
 // hasRule reports whether a rule is in a sorted list.
@@ -257,10 +257,16 @@ func (reg *Registry) changePolicy(ctx context.Context, cmd metadata.Command) err
 			return !slices.ContainsFunc(c.Users, func(u rights.User) bool { return p.Policy().User(u.Name) == nil })
 		case *metadata.ChangeUser:
 			u := p.Policy().User(c.Name)
-			return u == nil || (c.SameAdmin || u.Admin == c.Admin) && (len(c.Keys) == 0 || slices.EqualFunc(u.Keys, c.Keys, same))
+			if u == nil {
+				return true
+			}
+			hasRole := c.SameAdmin || u.Admin == c.Admin
+			hasKeys := len(c.Keys) == 0 || slices.EqualFunc(u.Keys, c.Keys, same)
+			return hasRole && hasKeys
 		case *metadata.PutQuota:
-			return slices.Contains(p.Policy().Quotas, c.Quota) || c.Write+c.Read == 0 &&
-				!slices.ContainsFunc(p.Policy().Quotas, func(q rights.Quota) bool { return rights.CompareQuotas(q, c.Quota) == 0 })
+			isSameQuota := func(q rights.Quota) bool { return rights.CompareQuotas(q, c.Quota) == 0 }
+			removed := c.Write+c.Read == 0 && !slices.ContainsFunc(p.Policy().Quotas, isSameQuota)
+			return removed || slices.Contains(p.Policy().Quotas, c.Quota)
 		case *metadata.RemoveUser:
 			return p.Policy().User(c.Name) == nil
 		case *metadata.ChangeRules:
@@ -306,7 +312,7 @@ func ruleOf(r wire.Rule) (rights.Rule, error) {
 	op, knownOp := rights.ParseOperation(r.Operation)
 	kind, knownKind := rights.ParseKind(r.Kind)
 	rule := rights.Rule{User: r.User, Deny: r.Access == wire.Deny, Operation: op, Kind: kind, Name: r.Name, Prefix: r.Prefix}
-	if !knownOp || !knownKind || r.Access != wire.Allow && r.Access != wire.Deny {
+	if !knownOp || !knownKind || (r.Access != wire.Allow && r.Access != wire.Deny) {
 		return rule, fmt.Errorf("%w: the rule %+v has a word that is not known", record.ErrInvalidRequest, r)
 	}
 	return rule, nil

@@ -10,7 +10,9 @@ import "strings"
 func Valid(filter string) bool {
 	levels := strings.Split(filter, "/")
 	for i, level := range levels {
-		if len(level) > 1 && strings.ContainsAny(level, "+#") || level == "#" && i < len(levels)-1 {
+		wildcardInName := len(level) > 1 && strings.ContainsAny(level, "+#")
+		hashBeforeEnd := level == "#" && i < len(levels)-1
+		if wildcardInName || hashBeforeEnd {
 			return false
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"edged/internal/base/detail"
 	"edged/record"
 )
 
@@ -35,6 +36,12 @@ type Finding struct {
 	// Explains lists the nodes that this trouble keeps from connecting. Neither starting them nor checking the network
 	// would help, so their absence gets no advice of its own.
 	Explains []record.NodeID `json:"explains,omitempty"`
+
+	// Release 0.11 and older neither send these fields nor pass them on.
+	Detail detail.Kind `json:"-"`
+	// Limit is the name of the limit of a NearLimit, and Percent is how much of it is used.
+	Limit   string `json:"-"`
+	Percent int32  `json:"-"`
 }
 
 // Failed returns a failure. The node that reports it fills in Node.
@@ -52,6 +59,7 @@ func (f Finding) Line() string {
 	switch {
 	case f.Do == "":
 		return f.What
+	//nolint:gocritic // This chooses only the punctuation.
 	case strings.HasSuffix(f.What, "."):
 		return f.What + " " + f.Do
 	}
@@ -87,11 +95,3 @@ func ForOlderReaders(all []Finding) []Finding {
 	}
 	return sent
 }
-
-// CheckOtherNodes is the advice of a node that is cut off. Package judge drops these words, also if an older node sends
-// them, when it can name the nodes that are away. So the words stay.
-const CheckOtherNodes = "check that the other nodes are running and reachable"
-
-// DamagedMetadata begins the text of the Damage finding about a node's replica of the metadata. Package judge tells
-// that finding from other damage by these words, also if an older node sends it, so they stay.
-const DamagedMetadata = "the copy of the metadata here is damaged"

@@ -96,13 +96,13 @@ func (c Client) Load() (conf *tls.Config, all []Cert, err error) {
 			continue
 		}
 		if text[f.option], err = Read(f.path); err != nil {
-			return nil, nil, fmt.Errorf("%s cannot be read: %w", f.option, err)
+			return nil, nil, &OptionError{f.option, fmt.Errorf("cannot be read: %w", err)}
 		}
 	}
 	conf = &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CA != "" {
 		if all = Parse(text["ca"], Authority, "ca", c.CA); all == nil {
-			return nil, nil, fmt.Errorf("ca is %s, which holds no certificate in PEM format", c.CA)
+			return nil, nil, &OptionError{"ca", fmt.Errorf("is %s, which holds no certificate in PEM format", c.CA)}
 		}
 		conf.RootCAs = x509.NewCertPool()
 		for _, ca := range all {
@@ -112,13 +112,23 @@ func (c Client) Load() (conf *tls.Config, all []Cert, err error) {
 	if c.Cert != "" {
 		pair, err := tls.X509KeyPair(text["cert"], text["key"])
 		if err != nil {
-			return nil, nil, fmt.Errorf("cert cannot be used: %s and %s: %w", c.Cert, c.Key, err)
+			return nil, nil, &OptionError{"cert", fmt.Errorf("cannot be used: %s and %s: %w", c.Cert, c.Key, err)}
 		}
 		// With Certificates, Go would withhold one whose issuer the server does not name.
 		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	}
 	return conf, append(all, Parse(text["cert"], Leaf, "cert", c.Cert)...), nil
 }
+
+// OptionError is each error of Client.Load.
+type OptionError struct {
+	// Option is ca, cert or key, and Fault continues a sentence that begins with the option.
+	Option string
+	Fault  error
+}
+
+func (e *OptionError) Error() string { return e.Option + " " + e.Fault.Error() }
+func (e *OptionError) Unwrap() error { return e.Fault }
 
 // MayHoldAuthority reports whether a file in a directory of authorities is read. `openssl rehash` makes the digits.
 func MayHoldAuthority(name string) bool {

@@ -4,18 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"edged/internal/base/finding"
 	"edged/record"
-)
-
-// The text of a finding begins with its percentage, percentOf, the limit's What and inUse. Fullest reads that from the
-// findings of other nodes, so these words stay. A node of 0.10 passes findings on, but would drop a new field.
-const (
-	percentOf = " % of the room for "
-	inUse     = " is in use"
 )
 
 // Findings returns a warning for each limit whose use has reached WarnPercent. A warning names no topic, group, client
@@ -36,7 +27,8 @@ func (l Limit) warning(u Use) finding.Finding {
 	if u.Bound == AutoCreation {
 		refusal = "no topic is auto-created"
 	}
-	what := fmt.Sprintf("%d%s%s%s (%s), and at 100 %% %s", u.percent(), percentOf, l.What, inUse, l.amounts(u), refusal)
+	const text = "%d %% of the room for %s is in use (%s), and at 100 %% %s"
+	what := fmt.Sprintf(text, u.percent(), l.What, l.amounts(u), refusal)
 
 	do := "make room with: " + l.Command
 	switch {
@@ -45,7 +37,10 @@ func (l Limit) warning(u Use) finding.Finding {
 	case l.Setting != "":
 		do = "raise " + l.Setting + " on each node and restart it, or " + do
 	}
-	return finding.Finding{Code: finding.NearLimit, Node: record.NoNode, Severity: finding.Warning, What: what, Do: do}
+	return finding.Finding{
+		Code: finding.NearLimit, Node: record.NoNode, Severity: finding.Warning, What: what, Do: do,
+		Limit: string(l.Name), Percent: int32(u.percent()),
+	}
 }
 
 // amounts returns the use and the room in one unit.
@@ -68,13 +63,13 @@ const withheldText = "the site is near a limit on what it stores"
 // differ in their settings, their memory and their coordinators. The result has the fullest limit first.
 func Fullest(found []finding.Finding) (fullest []finding.Finding) {
 	byShare := func(a, b finding.Finding) int {
-		_, first := parse(a)
-		_, second := parse(b)
+		_, first := shareOf(a)
+		_, second := shareOf(b)
 		return cmp.Compare(second, first)
 	}
 	seen := map[string]bool{}
 	for _, f := range slices.SortedStableFunc(slices.Values(found), byShare) {
-		limit, _ := parse(f)
+		limit, _ := shareOf(f)
 		if limit == "" {
 			f.What = withheldText
 		}
@@ -84,15 +79,4 @@ func Fullest(found []finding.Finding) (fullest []finding.Finding) {
 		seen[limit] = true
 	}
 	return fullest
-}
-
-// parse returns the words for the limit of a finding, and its percentage. Any other text gives "" and 0.
-func parse(f finding.Finding) (limit string, percent int) {
-	number, rest, _ := strings.Cut(f.What, percentOf)
-	percent, err := strconv.Atoi(number)
-	if err != nil {
-		return "", 0
-	}
-	limit, _, _ = strings.Cut(rest, inUse)
-	return limit, percent
 }

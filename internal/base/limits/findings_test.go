@@ -15,8 +15,8 @@ func TestFindings_beginAt80PercentOfEachLimit(t *testing.T) {
 		if len(below) != 0 || len(at) != 1 {
 			t.Fatalf("%s has %v below 80 %%, and %v at 80 %%", limit.Name, below, at)
 		}
-		if what, percent := parse(at[0]); what != limit.What || percent != 80 {
-			t.Errorf("another node reads %q as %d %% of %q", at[0].What, percent, what)
+		if at[0].Limit != string(limit.Name) || at[0].Percent != 80 {
+			t.Errorf("%s has the finding %+v", limit.Name, at[0])
 		}
 	}
 }

@@ -35,7 +35,8 @@ func TestPolicy_checksHTTPAndWebSocketsAlike(t *testing.T) {
 		r := &http.Request{Method: http.MethodPost, Host: tc.host, Header: http.Header{"Origin": {tc.origin}}}
 		want := []int{tc.post, tc.webSocket}
 		for i, got := range []*Refusal{p.CheckRequest(r), p.CheckWebSocket(r)} {
-			if (got == nil) != (want[i] == ok) || got != nil && (got.Status != want[i] || !strings.Contains(got.Text, "http-origin")) {
+			if (got == nil) != (want[i] == ok) ||
+				(got != nil && (got.Status != want[i] || !strings.Contains(got.Text, "http-origin"))) {
 				t.Errorf("%+v, check %d: %+v", tc, i, got)
 			}
 		}

@@ -97,7 +97,8 @@ func TestThrough_leavesRoomForASlowLookupAndASlowHandshake(t *testing.T) {
 				wait(c.handshake)
 				return nil, ctx.Err()
 			})(t.Context(), "far:1")
-			if took := time.Since(began); took != c.took*time.Second || c.ok && err != nil || !c.ok && !os.IsTimeout(err) {
+			took := time.Since(began)
+			if took != c.took*time.Second || (c.ok && err != nil) || (!c.ok && !os.IsTimeout(err)) {
 				t.Errorf("%v: after %v: %v", c, took, err)
 			}
 		})

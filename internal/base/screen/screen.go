@@ -86,7 +86,7 @@ func (s *Screen) Pass(log []byte, found func(error)) []byte {
 	at, now := 0, time.Now()
 	rests := s.sampleExhausted(now)
 	for b, err := range record.SplitBatches(log) {
-		if err != nil || rests && at > 0 && out == nil {
+		if err != nil || (rests && at > 0 && out == nil) {
 			return log
 		}
 		part, err := s.check(b, at == 0, now, found)

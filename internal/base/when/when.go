@@ -78,7 +78,8 @@ func parseDated(text string, m []string, now time.Time) (Time, error) {
 	in := now.Location()
 	if zone != "" {
 		// Digits that follow the time without a sign or a space are no zone.
-		if in = fixedZone(zone); in == nil || m[4][0] >= '0' && m[4][0] <= '9' {
+		in = fixedZone(zone)
+		if in == nil || (m[4][0] >= '0' && m[4][0] <= '9') {
 			return Time{}, fmt.Errorf("is %.60q; after the time write nothing, Z, or an offset such as +01:00", text)
 		}
 	}

@@ -55,7 +55,7 @@ func TestParse_refusesWithAnExample(t *testing.T) {
 		"2026-12-25 6:00 pm", "2026-12-25 18:001",
 	} {
 		got, err := Parse(text, time.Now())
-		if err == nil || !strings.Contains(err.Error(), "2026-12-25") && !strings.Contains(err.Error(), "+01:00") {
+		if err == nil || (!strings.Contains(err.Error(), "2026-12-25") && !strings.Contains(err.Error(), "+01:00")) {
 			t.Errorf("%q is %v, %v", text, got, err)
 		}
 	}

@@ -341,15 +341,15 @@ func (m *Manager) place(ctx context.Context, p *metadata.Picture, report Report)
 	up[self] = m.Failure() == nil
 	alive := func(id record.NodeID) bool {
 		since, silent := m.silent.Load(id)
-		if up[id] && !silent || id == self {
+		if (up[id] && !silent) || id == self {
 			return up[id]
 		}
 		lately := m.View.AwayFor(id) < moveAfter && (!silent || time.Since(since.(time.Time)) < moveAfter)
-		more = more || lately && leads
+		more = more || (lately && leads)
 		return lately
 	}
 	for _, cmd := range metadata.PlanBridges(p, alive) {
-		if hold, ok := cmd.(*metadata.HoldBridge); leads || ok && p.Bridge(hold.Name).Holder == self {
+		if hold, ok := cmd.(*metadata.HoldBridge); leads || (ok && p.Bridge(hold.Name).Holder == self) {
 			_, err := m.Propose(ctx, cmd)
 			report("the choice of a node for an MQTT bridge", err, events.AskDoctor)
 		}

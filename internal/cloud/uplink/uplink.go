@@ -11,6 +11,7 @@ import (
 	"net"
 
 	"crypto/tls"
+
 	"edged/internal/access/certs"
 	"edged/internal/base/proxy"
 	"edged/internal/base/subject"
@@ -140,7 +141,7 @@ func (l *Link) ledTargets(p *metadata.Picture) map[record.TopicPartition]upstrea
 	targets := map[record.TopicPartition]upstream.Target{}
 	for _, t := range p.Topics() {
 		target := targetOf(t)
-		if target.Topic == "" || t.Configs.UpstreamPaused && l.forwarder == nil {
+		if target.Topic == "" || (t.Configs.UpstreamPaused && l.forwarder == nil) {
 			continue
 		}
 		target.LocalID, target.Paused = t.ID, t.Configs.UpstreamPaused

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"edged/internal/base/finding"
 	"edged/internal/cluster/upgrade"
 	"edged/internal/rpc"
 	"edged/metadata"
@@ -52,7 +53,7 @@ func (g *Gate) EnableExcept(
 		names = append(names, f.Name)
 	}
 	// One event names all features, so that they do not crowd out the other events.
-	g.Event(strings.Join(names, ", ") + " are now supported by all nodes")
+	g.Event(strings.Join(names, ", ") + finding.FeaturesEnabled)
 	return record.SetOf(due), nil
 }
 

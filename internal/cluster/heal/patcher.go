@@ -142,7 +142,7 @@ func (h *Healer) patchReplica(ctx context.Context, g record.GroupID) error {
 		return nil
 	}
 	switch {
-	case g == record.MetadataGroup || known && at.Topic.Internal():
+	case g == record.MetadataGroup || (known && at.Topic.Internal()):
 		return h.trimMachineLog(ctx, g)
 	case !known || part == nil || !h.View.CaughtUp():
 		return errors.New("it needs the current metadata, to know the other replicas")

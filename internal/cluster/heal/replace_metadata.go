@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"edged/internal/base/detail"
 	"edged/internal/base/finding"
 	"edged/internal/events"
 	"edged/internal/rpc"
@@ -151,7 +151,9 @@ func (h *Healer) MetadataFindings(v *partition.View) []finding.Finding {
 	if v.Role != partition.RoleDamaged {
 		return nil
 	}
-	what := fmt.Sprintf("%s and out of service: %v", finding.DamagedMetadata, events.InLine(v.Err))
+	what := "the copy of the metadata here is damaged and out of service: " + events.InLine(v.Err)
 	const byItself = "it is copied again from the other nodes by itself when they have a leader"
-	return []finding.Finding{damaged(what, cmp.Or(h.whyMetadataNotReplaceable(v), byItself))}
+	f := damaged(what, cmp.Or(h.whyMetadataNotReplaceable(v), byItself))
+	f.Detail = detail.DamagedMetadata
+	return []finding.Finding{f}
 }

@@ -56,7 +56,7 @@ func (h *Healer) OnlyPlaceholders(g record.GroupID, from, to record.Offset) bool
 			return false
 		}
 		for b, err := range record.SplitBatches(batches) {
-			if err != nil || b.BaseOffset() < to && !b.IsLost() && !b.IsControl() {
+			if err != nil || (b.BaseOffset() < to && !b.IsLost() && !b.IsControl()) {
 				return false
 			}
 		}

@@ -28,7 +28,7 @@ func TestCluster_advisesARecoveryOnlyWhereNoElectionHelps(t *testing.T) {
 		replica := wire.NodePartition{Topic: "t", Partition: number, Role: damagedRole}
 		return wire.NodeDescription{Partitions: []wire.NodePartition{replica}}
 	}
-	damage := failure(finding.Damage, finding.DamagedMetadata+" and out of service")
+	damage := failure(finding.Damage, "the copy of the metadata here is damaged"+" and out of service")
 	failed := failure(finding.StorageFailed, "storage failed")
 	repaired := failure(finding.Damage, "t/0 has lost the records at offsets 3 to 5")
 	partitions, metadata := []finding.Code{finding.Leaderless}, []finding.Code{finding.NoMetadataLeader}

@@ -31,6 +31,7 @@ func (names Names) Named(f finding.Finding) finding.Finding {
 // Sentence returns the line of a finding for a place that has no column for the node. It names the node once.
 func (names Names) Sentence(f finding.Finding) string {
 	name := names.Of(f.Node)
+	//nolint:gocritic // This only spares the reader a repeated name, whatever the words are.
 	namesItsNode := f.Code == finding.NodeReplaced || strings.HasPrefix(f.What, name+" ")
 	if f.Node == record.NoNode || namesItsNode {
 		return f.Line()

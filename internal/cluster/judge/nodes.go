@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"edged/internal/base/cpu"
+	"edged/internal/base/detail"
 	"edged/internal/base/finding"
 	"edged/internal/cluster/verdict"
 	"edged/record"
@@ -187,7 +188,7 @@ func (c *cluster) reportOf(id record.NodeID) []finding.Finding {
 		if f.Do == "" {
 			f.Do = diskAdvice[f.Code]
 		}
-		if f.Do == finding.CheckOtherNodes && len(c.nodesThatAre(away)) > 0 {
+		if detailOf(*f) == detail.CutOff && len(c.nodesThatAre(away)) > 0 {
 			f.Do = "" // The findings of the nodes that are away have this advice, with names.
 		}
 	}

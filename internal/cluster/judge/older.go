@@ -1,15 +1,15 @@
 package judge
 
 import (
-	"slices"
 	"strings"
 
+	"edged/internal/base/detail"
 	"edged/internal/base/finding"
 	"edged/transport/wire"
 )
 
-// An older node sends texts without codes, also when it only passes on the answer of a newer node. This file is the one
-// place that draws conclusions from such texts.
+// An older node sends texts without their codes or details, also when it only passes on the answer of a newer node. This
+// file is the one place that draws conclusions from such texts. Release 0.11 is the last that needs it.
 
 // ownFindings returns the findings that a node reports of itself.
 func ownFindings(d wire.NodeDescription) []finding.Finding {
@@ -29,15 +29,25 @@ func ownFindings(d wire.NodeDescription) []finding.Finding {
 	return all
 }
 
-// hasDamagedMetadata reports whether a node's replica of the metadata is out of service. Only a text says so.
-func hasDamagedMetadata(d wire.NodeDescription) bool {
-	return slices.ContainsFunc(ownFindings(d), func(f finding.Finding) bool {
-		return strings.HasPrefix(f.What, finding.DamagedMetadata)
-	})
+// detailOf returns the detail of a finding. It reads the texts only if the node sent no detail.
+func detailOf(f finding.Finding) detail.Kind {
+	switch {
+	case f.Detail != "":
+		return f.Detail
+	case strings.HasPrefix(f.What, "the copy of the metadata here is damaged"):
+		return detail.DamagedMetadata
+	case f.Do == "check that the other nodes are running and reachable":
+		return detail.CutOff
+	}
+	return ""
 }
 
-// advisesToCheck reports whether the text about a pair tells the owner to check a node. The advice has no field.
+// advisesToCheck reports whether the text about a pair tells the owner to check a node. It reads the text only if the
+// node sent no field for that.
 func advisesToCheck(pair wire.Pair, n wire.Node) bool {
+	if pair.ToCheck != 0 {
+		return n.ID == pair.ToCheck || n.ID == pair.AlsoToCheck
+	}
 	return strings.Contains(pair.Text, "running and reachable") && strings.Contains(pair.Text, n.Name+" ")
 }
 

@@ -54,7 +54,8 @@ func TestCluster_repeatsNoAdviceOfThePair(t *testing.T) {
 }
 
 func TestCluster_aNodeThatCannotServeKeepsItsAdviceWhileNoNodeIsAway(t *testing.T) {
-	cutOff := finding.Failed(finding.CannotServe, "cannot serve", finding.CheckOtherNodes)
+	cutOff := finding.Failed(finding.CannotServe, "cannot serve",
+		"check that the other nodes are running and reachable")
 	first := wire.NodeDescription{Findings: []finding.Finding{cutOff}}
 	wantSentences(t, threeNodes(wire.Status{}, first, wire.NodeDescription{}, wire.NodeDescription{}),
 		"pi1: "+cutOff.Line())

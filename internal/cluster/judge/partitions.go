@@ -57,7 +57,7 @@ func (c *cluster) waitAdvice() string {
 	if c.causeIsKnown() {
 		return ""
 	}
-	return "Wait a moment; if it stays so, run: edgectl doctor"
+	return "Wait a moment; if it stays so, " + finding.AskDoctor
 }
 
 // leaderAdvice returns the next step for a missing leader, or "" if the finding about its cause has that step. A

@@ -88,7 +88,7 @@ func (l Lineage) Lacks(seen Lineage) bool {
 
 // Continues reports whether l is a later account of the same history than known, or belongs to a later incarnation.
 func (l Lineage) Continues(known Lineage) bool {
-	return l.Incarnation > known.Incarnation || !l.Lacks(known) && l.Last().End >= known.Last().End
+	return l.Incarnation > known.Incarnation || (!l.Lacks(known) && l.Last().End >= known.Last().End)
 }
 
 // ReachedIn returns the highest sequence number that is known of an incarnation, or 0.
@@ -124,5 +124,5 @@ type Position struct {
 
 // Before orders logs as an election does.
 func (p Position) Before(o Position) bool {
-	return p.Term < o.Term || p.Term == o.Term && p.Index < o.Index
+	return p.Term < o.Term || (p.Term == o.Term && p.Index < o.Index)
 }

@@ -77,7 +77,7 @@ func (c *catchUp) idle(behind []partition.Behind, now time.Time) []partition.Beh
 		k, node := replicaKey{b.Group, b.Replica}, b.Replica.Node()
 		was, known := c.matches[k]
 		waits := busy[node] && !b.FullDisk && now.Sub(matches[k].since) < maxQueueWait
-		return known && was.movedTo(b) || waits || c.fetched[node]
+		return (known && was.movedTo(b)) || waits || c.fetched[node]
 	})
 	c.matches, c.fetched = matches, nil
 	return idle

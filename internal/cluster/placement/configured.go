@@ -10,7 +10,7 @@ import (
 // ReportOf returns what the leader of an epoch tells the metadata when its group has these members, or nil.
 func ReportOf(p *metadata.Picture, g record.GroupID, epoch record.Epoch, voters, learners []record.ReplicaID) *metadata.ReplicasChanged {
 	at, ok := p.Group(g)
-	if !ok || len(at.Partition.Adding) == 0 && len(at.Partition.Removing) == 0 {
+	if !ok || (len(at.Partition.Adding) == 0 && len(at.Partition.Removing) == 0) {
 		return nil
 	}
 	// A leader that has lost its majority still leads for a moment. Its report would end the order before it is carried out.

@@ -2,7 +2,6 @@ package placement
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"time"
 
@@ -105,24 +104,17 @@ func (c *Controller) endLoan(ctx context.Context, p *metadata.Picture, v *partit
 	}
 }
 
-// pairAdvice matches the sentences at the end of a wire.Pair's text that say what to do.
-var pairAdvice = regexp.MustCompile(`\. (If|Check|Do not|Stop) .*`)
-
-// withoutAdvice returns the text of a wire.Pair for an event. The advice is left to the status, because an event is
-// still shown when the cluster has changed.
-func withoutAdvice(text string) string { return pairAdvice.ReplaceAllString(text, ".") }
-
 // ReportPair adds an event when the state of two nodes changes. A node that has just started says only good news: it
 // has not connected yet.
 func (c *Controller) ReportPair() {
-	pair := c.Serve.Pair()
-	if pair.Text == c.pairText || !pair.Well && time.Since(c.Started) < connectWithin {
+	pair, state := c.Serve.PairWithState()
+	if pair.Text == c.pairText || (!pair.Well && time.Since(c.Started) < connectWithin) {
 		return
 	}
 	switch c.pairText = pair.Text; {
 	case pair.Well:
-		c.Events.Info(board.EventMembership, withoutAdvice(pair.Text))
+		c.Events.Info(board.EventMembership, state)
 	case pair.Text != "":
-		c.Events.Warn(board.EventMembership, withoutAdvice(pair.Text))
+		c.Events.Warn(board.EventMembership, state)
 	}
 }

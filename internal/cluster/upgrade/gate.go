@@ -201,7 +201,7 @@ func (g *Gate) Run(ctx context.Context) {
 // finishIfDue finishes the upgrade if every node agrees. It also completes a finish that was interrupted after this node
 // had saved a new feature, of which the metadata's leader may know nothing.
 func (g *Gate) finishIfDue(ctx context.Context) error {
-	if g.committed() || len(g.Held()) > 0 && g.Progress().left() > 0 {
+	if g.committed() || (len(g.Held()) > 0 && g.Progress().left() > 0) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, tick)

@@ -140,7 +140,7 @@ func (c *copier) align(ctx context.Context, log wire.FetchResponse) (ok bool, er
 	switch {
 	case p.End > log.HighWatermark:
 		return false, c.cut(ctx, log)
-	case p.End <= log.LogStart || p.Start > log.LogStart && len(p.Segments) == 0:
+	case p.End <= log.LogStart || (p.Start > log.LogStart && len(p.Segments) == 0):
 		if p.End < log.LogStart && c.passes > 0 {
 			c.overtaken++
 		}
@@ -292,7 +292,7 @@ func (c *copier) inspect(batches []byte) (first record.Offset, gap bool) {
 			break // Append reports it
 		}
 		first = min(first, b.BaseOffset())
-		gap = gap || b.IsFiller() && b.Epoch() == record.NoEpoch // one with an epoch is the jump after a restore
+		gap = gap || (b.IsFiller() && b.Epoch() == record.NoEpoch) // one with an epoch is the jump after a restore
 		if b.IsLost() {
 			c.warn("the offsets %d to %d of %v are damaged on every node, so the backup lacks them", b.BaseOffset(), b.NextOffset()-1, c.tp)
 		}

@@ -128,7 +128,8 @@ func (r *run) checkCompaction(ctx context.Context, p *metadata.Picture) error {
 		return nil
 	}
 	commits, err := r.holdCommits(ctx, p, 0)
-	if err == nil && (anyTransactions(commits) || p.Topic(metadata.GroupsTopic) == nil && commits[0] != wire.CommitsNoLog) {
+	hadNoCommitLog := p.Topic(metadata.GroupsTopic) == nil
+	if err == nil && (anyTransactions(commits) || (hadNoCommitLog && commits[0] != wire.CommitsNoLog)) {
 		r.outrun = true
 		return &changedError{"compaction of " + r.pastCut + " was quicker than its copy"}
 	}

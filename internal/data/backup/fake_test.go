@@ -130,7 +130,7 @@ func (l *fakeLog) compact(tombstones bool) {
 	}
 	l.batches = slices.DeleteFunc(l.batches, func(b record.Batch) bool {
 		key, value := first(b)
-		return last[key] != b.BaseOffset() || value == "" && !tombstones
+		return last[key] != b.BaseOffset() || (value == "" && !tombstones)
 	})
 }
 

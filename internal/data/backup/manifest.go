@@ -214,7 +214,7 @@ func (m *Manifest) check() error {
 func (p Partition) covered() bool {
 	next := p.Start
 	for i, s := range p.Segments {
-		if s.First < 0 || s.Next <= next || s.First > next || i > 0 && s.First != next {
+		if s.First < 0 || s.Next <= next || s.First > next || (i > 0 && s.First != next) {
 			return false
 		}
 		next = s.Next

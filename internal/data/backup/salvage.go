@@ -78,8 +78,10 @@ func (v *salvage) run(path string) error {
 // offset, and a record's value may hold a batch. So after damage, what follows must continue the offsets.
 func (v *salvage) batchAt(f io.ReaderAt, at int64, head record.Batch, searching bool) record.Batch {
 	base, size := head.BaseOffset(), int64(head.Length())
-	if base < v.next || base >= v.Next || !searching && base != v.next ||
-		size < record.BatchHeaderSize || size > min(v.Bytes-at, maxBatchBytes) || head.NextOffset() > v.Next {
+	inSegment := base >= v.next && base < v.Next && head.NextOffset() <= v.Next
+	continues := searching || base == v.next
+	fits := size >= record.BatchHeaderSize && size <= min(v.Bytes-at, maxBatchBytes)
+	if !inSegment || !continues || !fits {
 		return nil
 	}
 	if searching && head.NextOffset() != v.Next {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"edged/internal/base/finding"
 	"edged/metadata"
 	"edged/record"
 	"edged/storage"
@@ -89,7 +90,8 @@ func Needed(path string, fs vfs.FS) (why string, err error) {
 	report, err := storage.Verify(fs, path)
 	switch {
 	case IsDamage(err):
-		why, _, _ = strings.Cut(err.Error(), "; if this is the only node")
+		//nolint:gocritic // Writer and reader share the constant.
+		why, _, _ = strings.Cut(err.Error(), "; "+finding.AdviseRepair)
 		return why, nil
 	case err != nil:
 		return "", err

@@ -23,7 +23,7 @@ const (
 // identity file shows that: it lists record.Users before the first user is created.
 func (d *Directory) keepClosed() error {
 	p, noted := d.Picture(), record.SetOf(d.identity.Features).Has(record.Users)
-	if p.Policy().Closed() || !noted && !d.identityLost {
+	if p.Policy().Closed() || (!noted && !d.identityLost) {
 		return nil
 	}
 	if !noted {

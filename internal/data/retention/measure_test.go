@@ -14,7 +14,7 @@ import (
 type stamps []int64
 
 func (s stamps) FindRetentionPoint(_ record.GroupID, before, size int64, end record.Offset) (o record.Offset, ok bool, _ error) {
-	for o < end && (s[o] < before || size >= 0 && int64(end-o) > size) {
+	for o < end && (s[o] < before || (size >= 0 && int64(end-o) > size)) {
 		o++
 	}
 	return o, o > 0, nil

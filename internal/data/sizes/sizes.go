@@ -112,7 +112,7 @@ func (m *Meter) TopicSizes(ctx context.Context, names []string) ([]wire.TopicSiz
 func sumSizes(partitions []measured) (bytes, oldest int64) {
 	for _, p := range partitions {
 		bytes = addKnown(bytes, p.Bytes)
-		if oldest == 0 || p.Oldest != 0 && p.Oldest < oldest {
+		if oldest == 0 || (p.Oldest != 0 && p.Oldest < oldest) {
 			oldest = p.Oldest
 		}
 	}

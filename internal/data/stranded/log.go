@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"edged/internal/base/committed"
+	"edged/internal/base/detail"
 	"edged/record"
 	"edged/storage"
 )
@@ -24,7 +25,8 @@ type Log struct {
 func (l Log) bounds() (base storage.Base, end record.Offset, err error) {
 	base, _, end, ok := l.Store.Bounds(l.Group)
 	if !ok {
-		return base, 0, fmt.Errorf("the replica is missing or damaged: %w", record.ErrNotReady)
+		err := fmt.Errorf("the replica is missing or damaged: %w", record.ErrNotReady)
+		return base, 0, detail.Add(err, detail.DamagedReplica)
 	}
 	if l.End > 0 {
 		end = min(end, l.End)

@@ -88,7 +88,7 @@ func (c *Counter) commits(ctx context.Context, g record.GroupID) (_ []Commits, c
 			mu.Lock()
 			defer mu.Unlock()
 			for _, a := range answers {
-				if b := newest[a.Log]; a.Applied > b.Applied || a.Applied == b.Applied && !b.Current {
+				if b := newest[a.Log]; a.Applied > b.Applied || (a.Applied == b.Applied && !b.Current) {
 					newest[a.Log] = a
 				}
 			}

@@ -197,7 +197,7 @@ func (l *ledger) read(at *place, got []sighting, end record.Offset) {
 		switch {
 		case s.part != at.part:
 			l.w.fail(lawInvented, "%s got %v from %s", at.who, s.write, at.part)
-		case s.offset < 0 || s.at < 0 && s.txn.torn:
+		case s.offset < 0 || (s.at < 0 && s.txn.torn):
 			continue
 		case s.offset < at.next:
 			l.w.fail(lawTxnOnce, "%s got %v after offset %d", at.who, s.write, at.next-1)
@@ -234,7 +234,8 @@ func (l *ledger) compacted(at *place) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range l.byPart[at.part] {
-		if got := at.newest[r.key]; r.offset >= 0 && r.offset < at.next && (got == nil || got.offset < r.offset && !got.txn.torn) {
+		got := at.newest[r.key]
+		if r.offset >= 0 && r.offset < at.next && (got == nil || (got.offset < r.offset && !got.txn.torn)) {
 			l.decide(r.txn, aborted, "%s found neither %v nor a later one of its key", at.who, r)
 		}
 	}
@@ -319,7 +320,7 @@ func (l *ledger) rewind(safe map[*transaction]bool) {
 		if !safe[t] && t.verdict == committed {
 			t.verdict = undecided
 		}
-		t.torn = t.torn || t.plain && !safe[t] // its producer may send it again
+		t.torn = t.torn || (t.plain && !safe[t]) // its producer may send it again
 	}
 }
 

@@ -151,7 +151,9 @@ func (w *world) mayFail() *machine {
 		w.fail(lawGoesOn, "%d nodes are well, and the status says: %+v", len(w.machines), pair)
 		return nil
 	}
-	return w.anyMachine(func(m *machine) bool { return m.life.id == pair.Second || pair.FirstMayFail && m.life.id == pair.First })
+	return w.anyMachine(func(m *machine) bool {
+		return m.life.id == pair.Second || (pair.FirstMayFail && m.life.id == pair.First)
+	})
 }
 
 // goesOn takes the power from a node, and checks that every partition takes records without it.

@@ -98,7 +98,7 @@ func (w *world) awaitStall(words ...string) {
 // checkNoStalls waits until a blocked task would show, and fails if one does. A node whose disk was taken stays
 // registered, and tasks may rightly wait for it. The wait is long, so only some runs make it.
 func (w *world) checkNoStalls() {
-	if w.past.wiped && !w.mixed || !w.mixed && w.seed%5 != 4 {
+	if (w.past.wiped && !w.mixed) || (!w.mixed && w.seed%5 != 4) {
 		return
 	}
 	time.Sleep(stallShows)

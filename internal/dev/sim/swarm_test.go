@@ -49,7 +49,7 @@ func runSwarm(w *world) {
 	p := profile{nodes: []int{1, 3, 3, 3}, steps: 18, pause: time.Second, actions: []action{{2, transfer}}, retention: w.chance(4)}
 	var starts []func(*world)
 	for _, f := range swarmFeatures {
-		if w.chance(2) || w.hasUsers() && f.anonymous {
+		if w.chance(2) || (w.hasUsers() && f.anonymous) {
 			continue
 		}
 		w.story.tell("swarm", "with %s", f.name)

@@ -47,7 +47,7 @@ func (s *session) call(target any, req kmsg.Request) kmsg.Response {
 			return resp
 		}
 		ending := code == kerr.ConcurrentTransactions.Code
-		if code != noAnswer && !ending && !kerr.IsRetriable(kerr.ErrorForCode(code)) || time.Since(began) > retryFor {
+		if (code != noAnswer && !ending && !kerr.IsRetriable(kerr.ErrorForCode(code))) || time.Since(began) > retryFor {
 			s.w.story.tell("clients", "%s (producer %d, epoch %d): %s for %v: error %d", s.id, s.pid, s.epoch, kmsg.NameForKey(req.Key()), target, code)
 			return nil
 		}
@@ -210,7 +210,8 @@ func (s *session) linger(most time.Duration) bool {
 // transact runs transactions until the clients stop. Some are left open: for a successor, or for their timeout.
 func (l *ledger) transact(number uint64) {
 	s := l.newSession(number, fmt.Sprint("tx", number), 4*time.Second)
-	if s.v2 = number == 0 || number == 1 && l.w.seed%2 == 0; l.w.txns.late {
+	s.v2 = number == 0 || (number == 1 && l.w.seed%2 == 0)
+	if l.w.txns.late {
 		s.host, s.answerTimeout = lateHost, lateTimeout
 	}
 	defer s.close()

@@ -81,7 +81,9 @@ func (h *history) checkSessionPresent() *Violation {
 			continue
 		}
 		mayBeSet, mayBeClear := h.sessionPresent(c, previous[c.clientID])
-		if c.version != v31 && (c.present && !mayBeSet || !c.present && !mayBeClear) {
+		wronglySet := c.present && !mayBeSet
+		wronglyClear := !c.present && !mayBeClear
+		if c.version != v31 && (wronglySet || wronglyClear) {
 			return violation(lawSessionPresent, "%s got Session Present %t", c.name, c.present)
 		}
 		previous[c.clientID] = c
@@ -203,7 +205,7 @@ func (h *history) stable(group string, from, to moment) bool {
 		leaves := func(ch *change) bool {
 			return ch.filter == group && ch.qos == unsubscribed && ch.sent < to && h.settled(ch.sent) > from
 		}
-		if h.lostFrom(c) < to && h.settled(c.closed) > from || slices.ContainsFunc(c.session.changes, leaves) {
+		if (h.lostFrom(c) < to && h.settled(c.closed) > from) || slices.ContainsFunc(c.session.changes, leaves) {
 			return false
 		}
 	}
@@ -223,7 +225,8 @@ func (h *history) checkOrder(s *session) *Violation {
 			continue
 		}
 		for _, y := range firsts[x.client] {
-			if !earlier(x.first(), y.first()) || !h.precedes(x.message, y.message) || h.liberties.OrderPerQoS && x.qos != y.qos {
+			if !earlier(x.first(), y.first()) || !h.precedes(x.message, y.message) ||
+				(h.liberties.OrderPerQoS && x.qos != y.qos) {
 				continue
 			}
 			// Otherwise the session may have had no right to the first copy of x, and this is a later one.
@@ -332,7 +335,7 @@ func (h *history) checkDelivered() (owed int, v *Violation) {
 			}
 			for _, c := range calm.live {
 				k := keyOf(c.session, m)
-				if demanded[k] || !h.owed(c, m, calm.to) || k.group != "" && !h.groupCanTake(k.group, calm) {
+				if demanded[k] || !h.owed(c, m, calm.to) || (k.group != "" && !h.groupCanTake(k.group, calm)) {
 					continue
 				}
 				if demanded[k] = true; arrived[k] == 0 || arrived[k] > calm.to {

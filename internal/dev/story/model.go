@@ -47,7 +47,8 @@ func (h *history) settled(t moment) moment {
 // during reports whether a fault of one of the kinds overlaps a span.
 func (h *history) during(from, to moment, kinds ...FaultKind) bool {
 	return slices.ContainsFunc(h.faults, func(f *injected) bool {
-		return f.from <= to && from <= f.to && (slices.Contains(kinds, f.kind) || slices.Contains(kinds, Outage) && h.isOutage(f))
+		return f.from <= to && from <= f.to &&
+			(slices.Contains(kinds, f.kind) || (slices.Contains(kinds, Outage) && h.isOutage(f)))
 	})
 }
 
@@ -203,9 +204,9 @@ func (h *history) due(m *message) moment {
 		return min(due, h.willDue(on))
 	case m.qos == 0 && !h.during(m.first().at, h.settled(m.first().at), Outage, Deletion):
 		// The standard allows any loss at QoS 0. A healthy broker has no reason for one.
-		if h.orderly(on) || h.lostFrom(on) > m.first().at && slices.ContainsFunc(h.calms, func(c calm) bool {
+		if h.orderly(on) || (h.lostFrom(on) > m.first().at && slices.ContainsFunc(h.calms, func(c calm) bool {
 			return c.from > m.first().at && slices.Contains(c.live, on)
-		}) {
+		})) {
 			return m.first().at
 		}
 	}
@@ -228,7 +229,7 @@ func (h *history) done(m *message) moment {
 // live reports whether a message may be delivered before it is stored.
 func (h *history) live(m *message) bool {
 	if m.will {
-		return h.provisional(m.first().on) || (m.retain || m.qos == 0) && h.succeededProvisionally(m.first().on)
+		return h.provisional(m.first().on) || ((m.retain || m.qos == 0) && h.succeededProvisionally(m.first().on))
 	}
 	return m.qos == 0
 }
@@ -240,7 +241,7 @@ func (h *history) copies(m *message) int {
 	if m.qos == 1 {
 		n = len(m.sends)
 	}
-	if h.deleted(m, h.origin(m), h.done(m)) || m.will && h.live(m) {
+	if h.deleted(m, h.origin(m), h.done(m)) || (m.will && h.live(m)) {
 		n++
 	}
 	return n
@@ -280,7 +281,7 @@ func (h *history) samePartition(x, y *message) bool {
 		return x.topic == y.topic
 	}
 	end := max(h.done(x), h.done(y))
-	return !h.during(0, end, Growth) || x.topic == y.topic && !h.during(h.origin(x), end, Growth, Deletion)
+	return !h.during(0, end, Growth) || (x.topic == y.topic && !h.during(h.origin(x), end, Growth, Deletion))
 }
 
 // Retained messages

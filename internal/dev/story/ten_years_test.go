@@ -47,7 +47,8 @@ func TestTenYears_useTheCardAndEndWithAWarning(t *testing.T) {
 		b.alter("mqtt", "retention.ms", tenYears)
 		for warned := false; !warned; {
 			start, end, problems := send(100)
-			if warned = strings.Contains(problems, warning); start != 0 || warned && end < 600 || end > 1600 || problems != "" && !warned {
+			warned = strings.Contains(problems, warning)
+			if start != 0 || (warned && end < 600) || end > 1600 || (problems != "" && !warned) {
 				t.Fatalf("offsets %d to %d, problems %q", start, end, problems)
 			}
 		}

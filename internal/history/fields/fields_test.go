@@ -77,7 +77,7 @@ func FuzzSplit(f *testing.F) {
 			if n++; n > maxFields || len(f.Name) > maxName || !utf8.Valid(f.Name) {
 				t.Fatalf("field %d is %q", n, f.Name)
 			}
-			if v, _ := f.Level(); math.IsNaN(v) || math.IsInf(v, 0) || f.IsNumber() && !json.Valid(f.Text) {
+			if v, _ := f.Level(); math.IsNaN(v) || math.IsInf(v, 0) || (f.IsNumber() && !json.Valid(f.Text)) {
 				t.Fatalf("%q counts as the number %v", f.Text, v)
 			}
 		})

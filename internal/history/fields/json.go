@@ -153,7 +153,7 @@ func stringLen(b []byte) int {
 func endsString(b []byte) bool {
 	for i, c := range b {
 		if c > ' ' {
-			return isOneOf(c, ":,}]);=") || c == '"' && i > 0
+			return isOneOf(c, ":,}]);=") || (c == '"' && i > 0)
 		}
 	}
 	return true
@@ -165,7 +165,7 @@ func unquote(b []byte) (text []byte, quoted bool) {
 	if hasPrefix(q, "b'") || hasPrefix(q, "u'") { // Python
 		q = q[1:]
 	}
-	if len(q) < 2 || q[0] != '"' && q[0] != '\'' || q[len(q)-1] != q[0] {
+	if len(q) < 2 || (q[0] != '"' && q[0] != '\'') || q[len(q)-1] != q[0] {
 		return b, false
 	}
 	text = q[1 : len(q)-1]

@@ -45,7 +45,9 @@ func (s *Splitter) nameElement(first, own, parent int, inherited *base) {
 		}
 	}
 	renamed := !bytes.Equal(b.name, inherited.name)
-	if *inherited = b; len(b.name) == 0 && (len(name) == 0 || value.name == nil) || len(b.name) > maxSensor {
+	*inherited = b
+	unnamed := len(b.name) == 0 && (len(name) == 0 || value.name == nil)
+	if unnamed || len(b.name) > maxSensor {
 		return
 	}
 	clear(s.items[first:])

@@ -18,7 +18,7 @@ const (
 func (f Field) IsNumber() bool {
 	t := bytes.TrimPrefix(f.Text, []byte("-"))
 	n := digits(t)
-	if n == 0 || n > 1 && t[0] == '0' {
+	if n == 0 || (n > 1 && t[0] == '0') {
 		return false
 	}
 	if t = t[n:]; len(t) > 0 && t[0] == '.' {
@@ -128,12 +128,13 @@ func isCode(b []byte, quoted bool) bool {
 	if n := digits(b); n > 1 && b[0] == '0' && n < len(b) && isOneOf(b[n], "eE") {
 		return digits(b[n+1:]) > 0
 	}
-	return len(b) > 1 && isOneOf(b[0], "+0") && digits(b[1:]) == len(b)-1 && (len(b) > maxPadded || quoted && b[0] == '0')
+	return len(b) > 1 && isOneOf(b[0], "+0") && digits(b[1:]) == len(b)-1 &&
+		(len(b) > maxPadded || (quoted && b[0] == '0'))
 }
 
 func isUnit(b []byte) bool {
 	known := func(b []byte) bool {
-		return len(b) == 1 && isOneOf(b[0], "%CFKVAWJLNlmgshvw$") || kindOf(b) == unitWord
+		return (len(b) == 1 && isOneOf(b[0], "%CFKVAWJLNlmgshvw$")) || kindOf(b) == unitWord
 	}
 	over, under, ratio := bytes.Cut(b, []byte("/"))
 	return known(over) && (!ratio || known(under))
@@ -141,7 +142,8 @@ func isUnit(b []byte) bool {
 
 // number turns "+021,5 °C" into 21.5 and °C. The number keeps its digits, and is valid until the next call.
 func (s *Splitter) number(b []byte) (number, unit []byte, ok bool) {
-	if b = bytes.TrimSpace(b); len(b) == 0 || len(b) > maxNumber || b[0] >= 'A' && b[0] <= 'z' {
+	b = bytes.TrimSpace(b)
+	if len(b) == 0 || len(b) > maxNumber || (b[0] >= 'A' && b[0] <= 'z') {
 		return nil, nil, false
 	}
 	if s.digits == nil {
@@ -158,7 +160,7 @@ func (s *Splitter) number(b []byte) (number, unit []byte, ok bool) {
 	}
 	whole, start := b[:wholeLen(b)], len(number)
 	for _, c := range whole {
-		if c > '0' || c == '0' && len(number) > start { // marks between thousands are below '0'
+		if c > '0' || (c == '0' && len(number) > start) { // marks between thousands are below '0'
 			number = append(number, c)
 		}
 	}
@@ -166,7 +168,7 @@ func (s *Splitter) number(b []byte) (number, unit []byte, ok bool) {
 		number = append(number, '0')
 	}
 	b, ok = b[len(whole):], len(whole) > 0
-	if hasPrefix(b, ".") || ok && hasPrefix(b, ",") && digits(b[1:]) > 0 {
+	if hasPrefix(b, ".") || (ok && hasPrefix(b, ",") && digits(b[1:]) > 0) {
 		n := digits(b[1:])
 		if n > 0 {
 			number, ok = append(append(number, '.'), b[1:1+n]...), true

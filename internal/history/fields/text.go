@@ -61,7 +61,7 @@ func (s *Splitter) elements(text []byte, separators string) bool {
 		s.add(s.name, item{text: element, quoted: quoted})
 	}
 	s.name = s.name[:parent]
-	if readings > 0 && (others == 0 || separators != " " && others <= 2*readings) {
+	if readings > 0 && (others == 0 || (separators != " " && others <= 2*readings)) {
 		return true
 	}
 	clear(s.items[first:])
@@ -72,7 +72,9 @@ func (s *Splitter) elements(text []byte, separators string) bool {
 // isTime reports whether b begins like 2026-12-25 or 18:00.
 func isTime(b []byte) bool {
 	n := digits(b)
-	return (n == 4 && hasPrefix(b[n:], "-") || n == 2 && hasPrefix(b[n:], ":")) && digits(b[n+1:]) == 2
+	startsDate := n == 4 && hasPrefix(b[n:], "-")
+	startsTime := n == 2 && hasPrefix(b[n:], ":")
+	return (startsDate || startsTime) && digits(b[n+1:]) == 2
 }
 
 // cut splits b at the first separator that is neither in quotes nor escaped, and drops the spaces around it.

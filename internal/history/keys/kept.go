@@ -73,7 +73,8 @@ func (l *Last) load(id tableID, c *cached, logs []span) {
 func (l *Last) save(id tableID, c *cached, a asking) {
 	now := time.Now().UnixMilli()
 	note := !a.refresh && (now < c.asked || now-c.asked > noteAskedEvery.Milliseconds())
-	if l.cfg.Dir == "" || id.filter != "" || !note && c.table.unsaved < max(minUnsaved, unsavedRatio*c.table.bytes) || l.cfg.DiskFull() {
+	due := note || c.table.unsaved >= max(minUnsaved, unsavedRatio*c.table.bytes)
+	if l.cfg.Dir == "" || id.filter != "" || !due || l.cfg.DiskFull() {
 		return
 	}
 	if !a.refresh {

@@ -266,7 +266,7 @@ func (l *Last) leave(id tableID, c *cached) {
 				oldest = other
 			}
 		}
-		if oldest == (tableID{}) || bytes <= l.cfg.MaxBytes && len(l.tables) <= maxTables {
+		if oldest == (tableID{}) || (bytes <= l.cfg.MaxBytes && len(l.tables) <= maxTables) {
 			return
 		}
 		l.drop(oldest)

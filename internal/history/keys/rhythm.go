@@ -37,7 +37,7 @@ func (r *reports) add(x report) bool {
 	for i > 0 && r.all[i-1].offset < x.offset {
 		i--
 	}
-	if i == maxReports || i > 0 && r.all[i-1].offset == x.offset {
+	if i == maxReports || (i > 0 && r.all[i-1].offset == x.offset) {
 		return false
 	}
 	copy(r.all[i+1:], r.all[i:])

@@ -181,7 +181,7 @@ func (t *table) add(p *part, r *record.Record, old bool) {
 	if r.Value == nil {
 		e.size = -1
 	}
-	for t.keys > MaxKeys || t.bytes > t.maxBytes && t.keys > 0 {
+	for t.keys > MaxKeys || (t.bytes > t.maxBytes && t.keys > 0) {
 		if !t.evictOld() {
 			t.evict()
 		}
@@ -217,7 +217,7 @@ func (t *table) page(after []byte, match func([]byte) bool, now int64) wire.Keys
 	newest := make(map[string]found)
 	for i, p := range t.parts {
 		for key, e := range p.lastValues() {
-			if len(after) > 0 && key <= string(after) || match != nil && !match([]byte(key)) {
+			if (len(after) > 0 && key <= string(after)) || (match != nil && !match([]byte(key))) {
 				continue
 			}
 			if other, ok := newest[key]; !ok || e.reports.newest().time >= other.reports.newest().time {

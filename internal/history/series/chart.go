@@ -117,7 +117,7 @@ func (c *Chart) merge(key, field []byte, slot int, stat summary.Stat) {
 		c.tally.add(id, stat.Count)
 	}
 	if s == nil {
-		if len(c.Series) == MaxSeries || c.chosen != nil && c.chosen[id] == 0 {
+		if len(c.Series) == MaxSeries || (c.chosen != nil && c.chosen[id] == 0) {
 			c.crowded = c.crowded || slot > 0
 			return
 		}
@@ -142,7 +142,7 @@ func (c *Chart) addRecord(r *record.Record) {
 			c.merge(r.Key, f.Name, slot, summary.Reading(r.Timestamp, v, f.IsState()))
 		}
 	})
-	c.Truncated = c.Truncated || !whole && slot > 0
+	c.Truncated = c.Truncated || (!whole && slot > 0)
 }
 
 // splits reports whether the readings of a summary belong to more than one point.
@@ -161,7 +161,7 @@ func (c *Chart) addSummary(key string, s summary.Summary) {
 		stat := s.Fields[name].Stat(s.Hour)
 		c.merge([]byte(key), []byte(name), c.slot(stat.FirstAt), stat)
 	}
-	c.Truncated = c.Truncated || s.Truncated && s.Hour+hour > c.From
+	c.Truncated = c.Truncated || (s.Truncated && s.Hour+hour > c.From)
 }
 
 // better returns the most frequent series if rarer ones have taken their places, and else nil.
@@ -238,7 +238,10 @@ func (c *Chart) finish() {
 		}
 	}
 	sort.Slice(kept, func(i, j int) bool {
-		return kept[i].Key < kept[j].Key || kept[i].Key == kept[j].Key && kept[i].Field < kept[j].Field
+		if kept[i].Key != kept[j].Key {
+			return kept[i].Key < kept[j].Key
+		}
+		return kept[i].Field < kept[j].Field
 	})
 	c.Series, c.Truncated = kept, c.Truncated || c.crowded
 }

@@ -215,7 +215,7 @@ func (r *reading) query(p int32) keys.Query {
 func (r *reading) readSummaries(ctx context.Context) error {
 	topic := summary.Topic(r.Topic)
 	id, shards, err := r.cluster.LocalTopic(ctx, topic)
-	if logs.IsGone(err) || err == nil && shards < summary.Shards {
+	if logs.IsGone(err) || (err == nil && shards < summary.Shards) {
 		return nil
 	}
 	for i := int32(0); i < summary.Shards && err == nil; i++ {
@@ -372,7 +372,10 @@ func (r *reading) plan(s span) bool {
 func (r *reading) readSpans(ctx context.Context) error {
 	rest := r.spans
 	sort.Slice(rest, func(i, j int) bool {
-		return rest[i].Partition < rest[j].Partition || rest[i].Partition == rest[j].Partition && rest[i].From < rest[j].From
+		if rest[i].Partition != rest[j].Partition {
+			return rest[i].Partition < rest[j].Partition
+		}
+		return rest[i].From < rest[j].From
 	})
 	for len(rest) > 0 {
 		all, n := rest[0].Range, 1

@@ -93,7 +93,7 @@ func (cs *columns) trim() {
 		if c.weight == kept[0] {
 			equals--
 		}
-		drop := c.weight < kept[0] || c.weight == kept[0] && equals < 0
+		drop := c.weight < kept[0] || (c.weight == kept[0] && equals < 0)
 		if drop {
 			delete(cs.byName, c.name)
 		}

@@ -59,7 +59,7 @@ func (s *Sheet) noteTime(timestamp int64) {
 	if _, offset := time.UnixMilli(timestamp).In(s.zone).Zone(); timestamp >= 0 && !slices.Contains(s.offsets, offset) {
 		s.offsets = append(s.offsets, offset)
 	}
-	s.repeats = s.repeats || timestamp >= 0 && isRepeated(time.UnixMilli(timestamp).In(s.zone))
+	s.repeats = s.repeats || (timestamp >= 0 && isRepeated(time.UnixMilli(timestamp).In(s.zone)))
 }
 
 // isRepeated reports whether the clocks of t's zone showed the same time before, and were then set back.

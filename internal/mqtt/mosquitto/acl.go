@@ -110,7 +110,7 @@ func parseEntry(l Line, user string) (e aclEntry, why string, _ error) {
 	levels := strings.Split(topics, "/")
 	for i, level := range levels {
 		// Dropping a deny rule would open topics, so it gets wider instead.
-		if access == "deny" && (level == "*" || !e.isPattern() && hasPlaceholder(level)) {
+		if access == "deny" && (level == "*" || (!e.isPattern() && hasPlaceholder(level))) {
 			levels[i] = "+"
 		}
 	}

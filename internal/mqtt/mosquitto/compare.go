@@ -18,14 +18,20 @@ type Difference struct {
 	Ports   []string `json:"ports"`
 	Clients []string `json:"clients"`
 	Change  string   `json:"change"`
+
+	lost string // the filter that the clients may no longer use, if that is the change
 }
+
+// change is the part of a Difference that names no clients.
+type change struct{ text, lost string }
+
+func compareChanges(a, b change) int { return strings.Compare(a.text, b.text) }
 
 // isLoss reports whether clients lose a topic that can have messages. mosquitto sends none to $share, and to $SYS only below
 // $SYS/broker. A literal %u or %c is a mistake in its ACL file.
 func (d Difference) isLoss() bool {
-	rest, lost := strings.CutPrefix(d.Change, "may no longer ")
-	op, f, _ := strings.Cut(rest, " ")
-	return lost && ruleOperations[op] != 0 && !hasPlaceholder(f) && !strings.HasPrefix(f, "$share/") &&
+	f := d.lost
+	return f != "" && !hasPlaceholder(f) && !strings.HasPrefix(f, "$share/") &&
 		(!strings.HasPrefix(f, "$SYS") || filter.Overlaps(f, "$SYS/broker/#"))
 }
 
@@ -44,37 +50,37 @@ var ruleOperations = map[string]rights.Operation{"read": rights.Read, "write": r
 // Differences compares what each kind of client may do in mosquitto, and in a cluster with these users and rules.
 // It asks the policy that the nodes use, so it does not depend on how the plan has made its rules.
 func (p *Plan) Differences(users []wire.User, rules []wire.Rule) (out []Difference) {
-	add := func(port, change string, clients ...string) {
-		i := slices.IndexFunc(out, func(d Difference) bool { return d.Change == change && slices.Equal(d.Clients, clients) })
-		if i < 0 {
-			out = append(out, Difference{[]string{port}, clients, change})
+	add := func(port string, c change, clients ...string) {
+		isSame := func(d Difference) bool { return d.Change == c.text && slices.Equal(d.Clients, clients) }
+		if i := slices.IndexFunc(out, isSame); i < 0 {
+			out = append(out, Difference{Ports: []string{port}, Clients: clients, Change: c.text, lost: c.lost})
 		} else if !slices.Contains(out[i].Ports, port) {
 			out[i].Ports = append(out[i].Ports, port)
 		}
 	}
 	for _, port := range slices.Sorted(maps.Keys(p.leftOut)) {
-		add(strconv.Itoa(port), "can no longer connect: "+p.leftOut[port].Why, allClients)
+		add(strconv.Itoa(port), change{text: "can no longer connect: " + p.leftOut[port].Why}, allClients)
 	}
 	policy := p.policy(users, rules)
 	for _, a := range p.access {
-		clients := map[string][]string{} // by change
+		clients := map[change][]string{}
 		own, patterns := entriesByUser(a.entries)
 		for _, name := range a.names(policy) {
-			for _, change := range a.changes(name, slices.Concat(own[name], patterns), policy) {
-				clients[change] = append(clients[change], describe(name))
+			for _, c := range a.changes(name, slices.Concat(own[name], patterns), policy) {
+				clients[c] = append(clients[c], describe(name))
 			}
 		}
-		for _, change := range slices.Sorted(maps.Keys(clients)) {
-			add(a.port, change, clients[change]...)
+		for _, c := range slices.SortedFunc(maps.Keys(clients), compareChanges) {
+			add(a.port, c, clients[c]...)
 		}
 		if a.hasPlugin {
-			add(a.port, "what the plugin has allowed or denied cannot be compared", allClients)
+			add(a.port, change{text: "what the plugin has allowed or denied cannot be compared"}, allClients)
 		}
 		if !a.unlimited {
-			add(a.port, "a shared subscription with any unreadable topic is now refused", allClients)
+			add(a.port, change{text: "a shared subscription with any unreadable topic is now refused"}, allClients)
 		}
 		if len(a.users) > 0 || a.namesByCertificate() {
-			add(a.port, "may no longer take over the session of another user", allClients)
+			add(a.port, change{text: "may no longer take over the session of another user"}, allClients)
 		}
 	}
 	return out
@@ -150,7 +156,7 @@ func describe(name string) string {
 
 // changes returns what changes on a listener for the clients with one user name. entries are the lines of the ACL file
 // that apply to that name.
-func (a access) changes(name string, entries []aclEntry, policy *rights.Policy) []string {
+func (a access) changes(name string, entries []aclEntry, policy *rights.Policy) []change {
 	who := rights.Who{Name: name, By: rights.Certificate, Client: otherID} // the rules are the same for a password
 	switch {
 	case name == "" && a.userIsClientID():
@@ -159,7 +165,7 @@ func (a access) changes(name string, entries []aclEntry, policy *rights.Policy) 
 		who.Name, who.By = "", rights.Anonymous
 	case a.admits(name):
 	case name != "" && policy.User(name) != nil:
-		return []string{"can now sign in"}
+		return []change{{text: "can now sign in"}}
 	default:
 		return nil
 	}
@@ -167,7 +173,7 @@ func (a access) changes(name string, entries []aclEntry, policy *rights.Policy) 
 		return nil
 	}
 	if len(entries)+len(rulesOf(policy, name)) > maxComparedRules {
-		return []string{"has too many rules to compare the two brokers"}
+		return []change{{text: "has too many rules to compare the two brokers"}}
 	}
 	a.entries = entries
 	changes := a.topicChanges(name, who, policy)
@@ -176,10 +182,11 @@ func (a access) changes(name string, entries []aclEntry, policy *rights.Policy) 
 		{otherID + "+", "with + or # in the client id, may now use the topics of a pattern"},
 	} {
 		who.Client = odd.id
-		if slices.ContainsFunc(a.topicChanges(name, who, policy), func(change string) bool {
-			return !slices.Contains(changes, strings.ReplaceAll(change, odd.id, otherID))
+		if slices.ContainsFunc(a.topicChanges(name, who, policy), func(c change) bool {
+			text := strings.ReplaceAll(c.text, odd.id, otherID)
+			return !slices.ContainsFunc(changes, func(known change) bool { return known.text == text })
 		}) {
-			changes = append(changes, odd.change)
+			changes = append(changes, change{text: odd.change})
 		}
 	}
 	return changes
@@ -210,7 +217,7 @@ func expand(pattern, name, id string) string {
 }
 
 // topicChanges compares the topics that one client may read and write.
-func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy) (changes []string) {
+func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy) (changes []change) {
 	who.RuleSet = a.spec.Rules
 	if a.userIsClientID() {
 		who.Client = name
@@ -236,20 +243,20 @@ func (a access) topicChanges(name string, who rights.Who, policy *rights.Policy)
 					continue
 				}
 				i := slices.IndexFunc(before, func(g grant) bool { return g.operation == op && filter.Match(g.filter, topic) })
-				was := a.unlimited || i >= 0 && !before[i].deny
+				was := a.unlimited || (i >= 0 && !before[i].deny)
 				switch is := policy.May(who, ruleOperations[op], rights.Resource{Kind: rights.Message, Name: topic}); {
 				case was && !is:
-					changes = append(changes, "may no longer "+text)
+					changes = append(changes, change{text: "may no longer " + text, lost: f})
 				case is && !was:
-					changes = append(changes, "may now "+text)
+					changes = append(changes, change{text: "may now " + text})
 				case is && system && op == "read":
-					changes = append(changes,
-						"$SYS has fewer topics, for example no $SYS/broker/log/#; docs/reference/mqtt.md lists them")
+					changes = append(changes, change{text: "$SYS has fewer topics, for example no $SYS/broker/log/#; " +
+						"docs/reference/mqtt.md lists them"})
 				}
 			}
 		}
 	}
-	slices.Sort(changes)
+	slices.SortFunc(changes, compareChanges)
 	return slices.Compact(changes)
 }
 

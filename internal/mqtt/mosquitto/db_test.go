@@ -146,7 +146,8 @@ func FuzzReadDB(f *testing.F) {
 			return
 		}
 		for _, m := range db.Retained {
-			if p, _, err := db.Load(m, dbWrittenAt); err != nil && !errors.Is(err, ErrDBMessage) || err == nil && len(p.Payload) != m.Size {
+			p, _, err := db.Load(m, dbWrittenAt)
+			if (err != nil && !errors.Is(err, ErrDBMessage)) || (err == nil && len(p.Payload) != m.Size) {
 				t.Fatalf("a message of the index cannot be read: %v", err)
 			}
 		}

@@ -78,7 +78,7 @@ func (p *planner) goAuthRules(a *access) (entries []aclEntry, unlimited, ok bool
 		}
 	}
 	unlimited = len(entries) == 0 && p.isAddOn()
-	return entries, unlimited, unlimited || len(entries) > 0 && !a.options["acl_file"].isSet()
+	return entries, unlimited, unlimited || (len(entries) > 0 && !a.options["acl_file"].isSet())
 }
 
 // fromGoAuth rewrites an ACL file of go-auth as one of mosquitto, line for line. In go-auth the topics before the first

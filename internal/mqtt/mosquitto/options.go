@@ -85,5 +85,6 @@ func opensDefaultListener(l Line, perListener bool) bool {
 	case "max_connections":
 		return l.Value != "-1"
 	}
-	return slices.Contains(defaultListenerOptions, l.Name) && (perListener || !slices.Contains(securityOptions, l.Name) && l.Name != "psk_file")
+	isAboutSecurity := slices.Contains(securityOptions, l.Name) || l.Name == "psk_file"
+	return slices.Contains(defaultListenerOptions, l.Name) && (perListener || !isAboutSecurity)
 }

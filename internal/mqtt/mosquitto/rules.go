@@ -88,7 +88,8 @@ func (a access) anonymousRules() (rules []wire.Rule) {
 // keeps the patterns from the users of other listeners. That is not possible where a client may have any name.
 func (a access) userRules(users int) (rules []wire.Rule) {
 	perUser := a.patterns
-	if a.namesByCertificate() || a.trustsNames() || users > 0 && len(a.users) == users && a.options["acl_file"].isSet() {
+	aclCoversAllUsers := users > 0 && len(a.users) == users && a.options["acl_file"].isSet()
+	if a.namesByCertificate() || a.trustsNames() || aclCoversAllUsers {
 		for _, g := range a.patterns {
 			rules = append(rules, g.rule(rights.Everybody))
 		}

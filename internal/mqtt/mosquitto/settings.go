@@ -17,7 +17,7 @@ import (
 func (p *Plan) Changes(current config.Config, j *Journal) (write, keep []Setting) {
 	for _, s := range p.Settings {
 		now := valueOf(current, s.Name)
-		isSet := current.Source(s.Name) != "default" || strings.HasPrefix(s.Name, bridgePrefix) && now != ""
+		isSet := current.Source(s.Name) != "default" || (strings.HasPrefix(s.Name, bridgePrefix) && now != "")
 		_, imported := j.Planned[s.Name]
 		unchanged := j.Planned[s.Name] == Fingerprint(s.Value)
 		byAdmin := (isSet || imported) && j.Written[s.Name] != Fingerprint(now)

@@ -12,7 +12,8 @@ import (
 
 // IsReserved reports whether only the broker may use a topic. mosquitto's bridges say below $SYS whether they are connected.
 func IsReserved(topic string) bool {
-	return IsShared(topic) || strings.HasPrefix(topic, "$SYS/") && !mqtt.Match("$SYS/broker/connection/+/state", topic)
+	return IsShared(topic) ||
+		(strings.HasPrefix(topic, "$SYS/") && !mqtt.Match("$SYS/broker/connection/+/state", topic))
 }
 
 // Clean returns the properties that subscribers get. It leaves out those of one connection, such as a topic alias, and those

@@ -52,7 +52,7 @@ type LogEnd struct {
 
 // ReadBy reports whether a filter with this result of LogTopicOf reads the partition.
 func (e *LogEnd) ReadBy(logTopic string) bool {
-	return logTopic == e.Topic || logTopic == MappedTopics && e.Mapped
+	return logTopic == e.Topic || (logTopic == MappedTopics && e.Mapped)
 }
 
 func HasWildcard(filter string) bool { return strings.ContainsAny(filter, "+#") }

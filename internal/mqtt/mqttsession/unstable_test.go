@@ -87,7 +87,8 @@ func TestSession_getsEachCommittedRecordOnceBesideTransactions(t *testing.T) {
 		}
 		l.settle()
 		for at, kind := range l.kinds {
-			if kind == 'p' && l.qos == 1 && l.got[at] == 0 || l.message(record.Offset(at)).Unstable && l.got[at] > 0 {
+			if (kind == 'p' && l.qos == 1 && l.got[at] == 0) ||
+				(l.message(record.Offset(at)).Unstable && l.got[at] > 0) {
 				t.Fatalf("seed %d: before the commit, %c at %d came %d times", seed, kind, at, l.got[at])
 			}
 		}

@@ -70,7 +70,7 @@ func (g *Gate) save(ctx context.Context, req Request, p *passage) {
 		if moved {
 			p.saved = saved
 		}
-		more = (retry || moved && saved < req.Until) && time.Since(p.askedAt) < forgetAfter
+		more = (retry || (moved && saved < req.Until)) && time.Since(p.askedAt) < forgetAfter
 		p.saving = more
 		g.mu.Unlock()
 		if moved {
