@@ -55,7 +55,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} finds that no node, or several, hold the shared address; edgectl status says what to do"
-          condition: "The IP address that the nodes share for their clients has not worked for 20 seconds. Either no node holds the address, or several nodes hold it, or a node has no network interface for it."
+          condition: "The shared address (virtual IP) has not worked for 20 seconds. Either no node holds the address, or several nodes hold it, or a node has no network interface for it."
           description: "Run `edgectl status`, which says which case it is. If several nodes hold the address, allow the protocol VRRP between them in the firewall. If no node holds it, look for another machine that uses the address."
       # The value is the count of the status. That count leaves out internal partitions, which edged_leaderless includes.
       - alert: EdgedPartitionWithoutLeader
@@ -294,7 +294,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "clients of {{ $labels.instance }} lack a right or a sign-in; edgectl events names them"
-          condition: "Within an hour, a node has refused more than five requests, because their clients lacked a permission or had not signed in."
+          condition: "Within an hour, a node has refused more than five requests, because their clients lacked a permission (ACL) or had not signed in."
           description: "Run `edgectl refusals` and `edgectl events` to see the clients and what they lack. If a client should have the permission, grant it with `edgectl acl allow`."
       # A node of 0.10, which lacks edged_peers_away, also counts each unstored QoS 0 message as a refusal. So while
       # such a node has unstored messages, the rule fires only if its other refusals have risen too.
@@ -354,7 +354,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "records on {{ $labels.instance }} have waited for compaction for days; edgectl status says why"
-          condition: "On a node, the records that wait for log compaction have been piling up for days. The rule compares the lowest backlog of the last day with that of the day before, and fires when the backlog has been higher for 1 day."
+          condition: "On a node, the records that wait for log compaction have been piling up for days. The rule compares the lowest backlog of the last day with that of the day before. The alert fires when this comparison has shown growth for 1 day."
           description: "Run `edgectl status` to see whether compaction is stalled. Check the free space too: to be compacted, a partition needs as much free space as its own size."
       - alert: EdgedClockJumps
         expr: increase(edged_clock_steps_total[1h]) > 0 and edged_clock_steps_total > 1
@@ -369,7 +369,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has not caught up with the upstream cluster for a day; edgectl upstream says why"
-          condition: "Forwarding to the upstream Kafka cluster does not keep up. A node's backlog has not been empty for a whole day, and for 3 hours it has been larger than a day before."
+          condition: "Forwarding to the upstream Kafka cluster does not keep up. A node's backlog was never empty during the last day. For 3 hours, the backlog has also been larger than at the same time a day before."
           description: "Run `edgectl upstream` to see which topics are behind, and whether they are paused. If the network is too slow for the records, forward fewer topics."
       - alert: EdgedUpstreamRecordsUnsure
         expr: edged_upstream_unsure_records_total > 0
@@ -383,7 +383,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has stored records in __set_aside that cannot be forwarded; edgectl events names the cause"
-          condition: "Since its start, a node has met records that it can never forward to the upstream Kafka cluster. The node has stored them in the topic `__set_aside` instead."
+          condition: "Since its start, a node has met records that it can never forward to the upstream Kafka cluster. The node has stored these dead letters in the topic `__set_aside` instead."
           description: "Run `edgectl events --all` to see the cause, such as a record that is too large for the other cluster. `edgectl consume __set_aside` prints the records."
       # A restart repeats a few messages. So this rule is pending only in the second of its two hours.
       - alert: EdgedBridgeRepeats
@@ -393,14 +393,14 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "the MQTT bridge {{ $labels.bridge }} keeps repeating messages although it seems connected"
-          condition: "An MQTT bridge keeps sending or receiving messages that may be duplicates, although it seems to stay connected. The alert fires when such messages have appeared in two hours in a row, and that has held for 1 hour."
+          condition: "An MQTT bridge keeps sending or receiving messages that may be duplicates, although it seems to stay connected. The rule looks for such messages both in the last hour and in the hour before. The alert fires when the rule has kept finding them for 1 hour."
           description: "Run `edgectl events --all`, and look for short breaks of the bridge's connection. Check that no other client uses the bridge's client id at the remote broker."
       - alert: EdgedBridgeMessagesSetAside
         expr: edged_bridge_set_aside_total > 0
         labels: {severity: warning}
         annotations:
           summary: "messages cannot cross the MQTT bridge {{ $labels.bridge }}; read the topic __set_aside"
-          condition: "Since a node's start, an MQTT bridge has met messages that it can never pass on. The bridge has stored them in the topic `__set_aside` instead."
+          condition: "Since a node's start, an MQTT bridge has met messages that it can never pass on. The bridge has stored these dead letters in the topic `__set_aside` instead."
           description: "Run `edgectl events --all` to see the cause, such as a missing permission at the remote broker. `edgectl consume __set_aside` prints the messages."
       - alert: EdgedBridgeWithoutHolder
         expr: max without (instance) (edged_bridge_holder) == 0

@@ -31,7 +31,7 @@ If a condition says "since its start", the alert lasts until you restart that no
 | node | One machine that runs edged. It is both a Kafka broker and an MQTT broker. |
 | site | The nodes of one cluster. Their targets in Prometheus must differ only in the label ''instance''. |
 | finding | A problem that a node has noticed. [Findings](findings.md) lists them all. |
-| upstream cluster | Another Kafka cluster, to which the site [forwards topics](upstream.md). |
+| upstream cluster | Another Kafka cluster, to which the site [forwards topics](upstream.md) (store and forward). |
 | bridge | The site's [connection to another MQTT broker](bridge.md). |
 `
 

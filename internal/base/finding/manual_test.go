@@ -33,7 +33,7 @@ var remedies = map[Code]string{
 		"memory, lower [`memory-limit`](board.md#memory).",
 	"damage": "A cluster repairs itself, but you must [repair a single " +
 		"node](repair.md#a-single-nodes-data-is-damaged) yourself. In both cases, replace the card afterwards.",
-	"depends_on_zone":  "Run `edgectl node rebalance`. See [what a site outlasts](operate.md#what-a-site-outlasts).",
+	"depends_on_zone":  "Run `edgectl node rebalance`. See [what a site tolerates](operate.md#what-a-site-outlasts).",
 	"devices_behind":   "Wait until the node has [read the messages](devices.md#limits-and-corner-cases).",
 	"disk_full":        "[Free space](board.md#disk-space), or lower a size limit.",
 	"disk_lost_writes": "Replace the card.",
@@ -75,7 +75,7 @@ var remedies = map[Code]string{
 	"peer_refused":    "Remove the reason that the text gives.",
 	"plain_passwords": "[Require TLS](security.md#encrypt-with-tls).",
 	"retention_early": "[Choose a size limit](mqtt.md#keep-messages-longer) yourself, or use a larger disk.",
-	"shared_moves":    "Connect the nodes by cable, because Wi-Fi loses multicast.",
+	"shared_moves":    "Connect the nodes by cable. A shared address (virtual IP) needs multicast, which Wi-Fi loses.",
 	"shared": "If several nodes hold the address, allow VRRP between them in the firewall. If no node holds the " +
 		"address, look for another machine that uses [the address or its router " +
 		"id](operate.md#one-address-for-sensors). If a node has no network for the address, bring that network up.",
@@ -97,7 +97,8 @@ more than this table.
 Doctor also runs checks that are not listed here. For example, doctor checks the machine that it runs on, and looks for
 settings that differ between the nodes.
 
-A finding that *fails a site* makes that site [unwell at its hub](sites.md).
+The last column matters if your sites report to a [hub](sites.md). A finding that *fails a site* makes the hub show that
+site as unwell.
 
 | code | meaning | what to do | fails a site |
 |---|---|---|---|

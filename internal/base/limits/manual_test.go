@@ -18,10 +18,10 @@ import (
 const pageHead = `<!-- A test of internal/base/limits makes this page from the code; make docs writes it. -->
 # Limits of a site
 
-A site can store only so many retained messages, sessions, groups, topics and users. When 80 % of a limit is used, the
-page, ''edgectl status'', ''top'' and ''doctor'' show the [finding](findings.md) ''near_limit''. After ten minutes,
-the alert ''EdgedLimitNear'' fires too. The [gauge](metrics.md) ''edged_limit_used_ratio'' shows how much of each
-limit is used.
+A site can store only so many retained messages, sessions, groups, topics, users and access rules (ACLs). When 80 % of a
+limit is used, the page, ''edgectl status'', ''top'' and ''doctor'' show the [finding](findings.md) ''near_limit''.
+After ten minutes, the alert ''EdgedLimitNear'' fires too. The [gauge](metrics.md) ''edged_limit_used_ratio'' shows how
+much of each limit is used.
 
 A healthy site may stay at 80 %, so the finding does not count as a problem. It changes no exit code, and ''well'' stays
 true in JSON. In ''edgectl status'', its row begins with ''limit'', not with ''problem''.
@@ -42,18 +42,18 @@ than 100 %.
 | groups and their offsets | seven eighths of the limit, which is [what one client may fill](kafka.md#limits) |
 | the memory for MQTT sessions | [the part that one client may fill](board.md#memory) |
 | topics, partitions and replicas | the limit; with ''kafka-auto-create'', the point where auto-creation stops |
-| users and rules | the limit; a cluster with a lower limit raises it by itself when it needs the room |
+| users and rules | the limit in the table; a cluster that still has a lower limit raises that limit by itself when it needs the room |
 
-- Auto-creation stops 400 below the limit, and a little earlier to leave room for what the nodes may create at the
-  same moment.
+- Auto-creation leaves 400 topics, partitions and replicas free. It also leaves room for one more topic from each
+  node, because the nodes may create topics at the same moment.
 - The cluster's own topics count towards the limits too.
 - A request that needs more than the remaining room is refused before 100 %. Examples are a large message, or a topic
   with many partitions.
 - Nodes may differ in their settings, their memory and the groups that they coordinate. The finding and the alert
   report the node that is closest to its limit.
 
-There is no warning for the limits on connections. Nor is there a warning for a store that makes room by forgetting old
-entries, and so refuses nothing.
+There is no warning for the limits on connections. There is also no warning where a node makes room by itself: for
+example, a node drops old [events](metrics.md#events) to keep new events.
 `
 
 var thousands = regexp.MustCompile(`(\d)(\d{3})$`)
