@@ -51,6 +51,46 @@ func TestReleases_theTableHasThisRelease(t *testing.T) {
 	}
 }
 
+// A person who upgrades reads the changelog from the top, so what they must do comes before a short list of news.
+func TestReleases_theChangelogPutsTheUpgradeBeforeFewNews(t *testing.T) {
+	const maxNews = 16
+	allowedOrders := []string{
+		"Security, Before you upgrade, New",
+		"Security, New",
+		"Before you upgrade, New",
+		"New",
+	}
+	releases := strings.Split(readFromRoot(t, "CHANGELOG.md"), "\n## ")[1:]
+	if len(releases) == 0 {
+		t.Fatal("CHANGELOG.md has no release")
+	}
+	for _, release := range releases {
+		name, _, _ := strings.Cut(release, "\n")
+		var headings []string
+		for _, m := range heading.FindAllStringSubmatch(release, -1) {
+			headings = append(headings, m[1])
+		}
+		order := strings.Join(headings, ", ")
+		if !slices.Contains(allowedOrders, order) {
+			t.Errorf("%s has the headings %q, want one of %q", name, order, allowedOrders)
+		}
+
+		_, news, _ := strings.Cut(release, "\n### New\n")
+		bullets := 0
+		for line := range strings.Lines(news) {
+			text := strings.TrimSpace(line)
+			if strings.HasPrefix(text, "- ") {
+				bullets++
+			} else if text != "" {
+				t.Errorf("%s has a line under New that is no bullet: %s", name, text)
+			}
+		}
+		if bullets > maxNews {
+			t.Errorf("%s has %d bullets under New, want at most %d", name, bullets, maxNews)
+		}
+	}
+}
+
 func TestReleases_noOtherPageOrMessageNamesACommit(t *testing.T) {
 	table := releaseRow.FindAllString(readFromRoot(t, releasesPage), -1)
 	released := commitsIn(strings.Join(table, "\n"))
