@@ -21,14 +21,20 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-func playHomeAssistant(r *recipeRun) string {
+// fillHomeAssistantForm returns the values of the recipe's form by their labels, and gives the driver the login.
+func (r *recipeRun) fillHomeAssistantForm() map[string]string {
 	form := map[string]string{}
 	for line := range strings.Lines(r.block("text")) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
 		form[name] = value
 	}
-	r.j.version = r.j.ask(r.t)
 	r.j.login = []string{"LOGIN_USER=" + form["Username"], "LOGIN_PASSWORD=" + form["Password"]}
+	return form
+}
+
+func playHomeAssistant(r *recipeRun) string {
+	r.j.version = r.j.ask(r.t)
+	form := r.fillHomeAssistantForm()
 	for topic, payload := range (&house{devices: 1, sensors: 1}).discovery() {
 		r.publish(topic, payload, true)
 	}

@@ -83,7 +83,9 @@ type recipeRun struct {
 
 const recipePassword = "correct-horse-7"
 
-func startRecipe(t *testing.T, j *testedClient, heading string) *recipeRun {
+// recipeSection returns the text below a heading of the page.
+func recipeSection(t *testing.T, heading string) string {
+	t.Helper()
 	page, err := os.ReadFile("../../docs/reference/recipes.md")
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +95,11 @@ func startRecipe(t *testing.T, j *testedClient, heading string) *recipeRun {
 		t.Fatalf("docs/reference/recipes.md has no section %q", heading)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
-	r := &recipeRun{t: t, j: j, section: section, n: startNodes(t, 1, withMQTT(t)).nodes[0]}
+	return section
+}
+
+func startRecipe(t *testing.T, j *testedClient, heading string) *recipeRun {
+	r := &recipeRun{t: t, j: j, section: recipeSection(t, heading), n: startNodes(t, 1, withMQTT(t)).nodes[0]}
 	for line := range strings.Lines("sudo edgectl user add " + admin + "\n" + r.block("sh")) {
 		command, ok := strings.CutPrefix(line, "sudo edgectl ")
 		if !ok {
