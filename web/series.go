@@ -110,7 +110,7 @@ func (s *Server) series(w http.ResponseWriter, r *http.Request) {
 	x.throttle(x.sent(nil))
 }
 
-// isCurve reports whether the request is for the curve on a device's card, which leaves gathered QoS 0 unwritten.
+// isCurve reports whether the request is for the curve on a device's tile, which leaves gathered QoS 0 unwritten.
 func (q *query) isCurve() bool { return strings.EqualFold(q.Get("step"), curveStep) }
 
 // series returns the query for a chart. Without from, it covers one day.

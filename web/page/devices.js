@@ -16,10 +16,25 @@ export function deviceOf({topic, key, device}) {
 export const hasNoDevices = () => listing ? !listing.total : failure !== "";
 export const lastSeen = d => d.not_heard ? "at an unknown time" : duration(listing.at - d.last_seen_ms) + " ago";
 
-// keyLink returns a link to one of a device's keys.
+// chartedValues returns a device's main values in the order of their charts. What a device measures comes before its
+// switch, as the power of a plug does.
+export function chartedValues(d) {
+  const isSwitch = v => v.on === "on";
+  return mainValues(d).sort((a, b) => isSwitch(a) - isSwitch(b));
+}
+export const mainValues = d => (d.values ?? []).filter(v => v.main);
+
+// keyLink returns a link to the view of a device, with the messages of one of its keys.
 export function keyLink(d, key, ...children) {
   const a = wrap("a", ...children);
   a.href = link({topic: topicOf(d, key), key, device: d.id});
+  return a;
+}
+
+// onlyKeyLink returns a link to the charts and the messages of one of a device's keys.
+export function onlyKeyLink(d, key) {
+  const a = make("a", key);
+  a.href = link({topic: topicOf(d, key), key, device: d.id, only: "key"});
   return a;
 }
 

@@ -1,18 +1,22 @@
 // The view of one key: its last value, the choice of a range for its charts and its CSV, and its latest messages.
-import {$, ageOf, byImportance, count, duration, make, plain, setChildren, setText, valueOf, when} from "./text.js";
+// The view of a device is that of one of its keys, with the charts of all its keys.
+import {$, ageOf, count, duration, make, plain, setChildren, setText, valueOf, when} from "./text.js";
 import {Poll, get, link, path, withTimeout} from "./address.js";
 import {valuesLink} from "./values.js";
-import {deviceOf, keyLink} from "./devices.js";
+import {chartedValues, deviceOf, failure, listing, onlyKeyLink, topicOf} from "./devices.js";
 import {showDevice} from "./choices.js";
-import {Chart} from "./chart.js";
+import {clearCharts, drawCharts, fieldsOf, hasCharts, isFoldOpen, isMeter, sentReadings} from "./charts.js";
 
 const ranges = new Map([["hour", 1], ["day", 24], ["week", 168], ["month", 720], ["year", 8760]]); // in hours
 const csvSteps = new Map([["hour", 1], ["day", 24], ["month", 744]]); // in hours
 const mostFields = 60, mostMessages = 10, mostSiblings = 20;
 const minute = 60e3, hour = 60 * minute, day = 24 * hour;
 const tz = Intl.DateTimeFormat().resolvedOptions().timeZone;
-let view = null, entry = null, drawn = null, days = null, listed = null;
-const charts = new Map();
+let view = null, entry = null, listed = null;
+
+// drawn and days are answers of read: the series of the range, and the use each day. entries has the last values of the
+// other keys of the charts, by key. askedKeys names the keys that the series are read for.
+let drawn = null, days = null, entries = new Map(), askedKeys = "";
 
 const date = t => new Date(t - new Date(t).getTimezoneOffset() * 60e3).toISOString().slice(0, 10);
 const instant = t => new Date(Math.max(0, t)).toISOString();
@@ -20,9 +24,21 @@ const lastHours = range => "-" + ranges.get(range) + "h";
 const selection = () => ({key: view.key, from: view.from ?? lastHours(view.range), to: view.to, tz,
   ...view.fitted && {from: instant(view.fitted.from), to: instant(view.fitted.to)}});
 const lengthInHours = () => view.fitted ? (view.fitted.to - view.fitted.from) / hour : ranges.get(view.range);
-const during = range => link({topic: view.topic, key: view.key, device: view.device, ...range});
+const during = range => link({topic: view.topic, key: view.key, device: view.device, only: view.only, ...range});
 // A key may hold the characters of a wildcard.
-const filter = () => view.key.replace(/[^/]*[+#][^/]*/g, "+");
+const filter = key => key.replace(/[^/]*[+#][^/]*/g, "+");
+
+// wholeDevice returns the device of the view, unless the address asks for the charts of one key.
+const wholeDevice = () => view.device && !view.only ? deviceOf(view) : undefined;
+const logTopicOf = key => key === view.key ? view.topic : topicOf(wholeDevice(), key);
+
+// chartKeys returns the keys of the charts. The keys without a main value are read only while the fold is open.
+function chartKeys() {
+  const device = wholeDevice();
+  if (!device) return [view.key];
+  const folded = isFoldOpen() ? device.keys.slice(0, mostSiblings) : [];
+  return [...new Set([view.key, ...chartedValues(device).map(v => v.key), ...folded])];
+}
 
 // showKey takes the address of a key, or null if another view is shown.
 export function showKey(at) {
@@ -32,8 +48,8 @@ export function showKey(at) {
   series.restart();
   use.restart();
   drawn = days = null;
-  charts.clear();
-  $("charts").replaceChildren();
+  clearCharts();
+  if (!same) $("other-values").open = false;
   $("key-rest").hidden = true; // The charts would push its links away from a finger.
   if (!same) { newest.restart(); messages.restart(); entry = listed = null; showAge(); $("messages").replaceChildren() }
   if (!view) return showDevice();
@@ -81,22 +97,35 @@ function offerCSV() {
     download("stored messages", "records", {}, "The messages of this range that are still stored")]);
 }
 
-const hasUse = () => drawn && (view.from || lengthInHours() > 1) && Object.keys(drawn.fields).some(isMeter);
+const hasMeter = part => Object.keys(part.data.fields).some(field => isMeter(deviceOf(view), part, field));
+const hasUse = () => drawn && (view.from || lengthInHours() > 1) && drawn.parts.some(hasMeter);
+
+$("other-values").ontoggle = refreshKey;
 
 export function refreshKey() {
+  const keys = view ? JSON.stringify(chartKeys()) : "";
+  if (keys !== askedKeys) series.restart();
+  askedKeys = keys;
+  const knowsKeys = !view?.device || listing || failure;
   newest.tick(view);
-  series.tick(view);
+  series.tick(view && knowsKeys);
   use.tick(hasUse());
   messages.tick(entry && entry.offset !== listed);
   if (view) draw();
 }
 
+// readLast returns the last value of a key, or null, and whether the node has read all records.
+async function readLast(key, signal) {
+  const got = await (await get(path(logTopicOf(key), "keys", {key: filter(key)}), withTimeout(signal))).json();
+  return {last: got.keys?.find(k => k.key === key) ?? null, complete: got.complete};
+}
+
 const newest = new Poll(async signal => {
-  const {topic, key} = view, began = Date.now();
+  const began = Date.now();
   try {
-    const got = await (await get(path(topic, "keys", {key: filter()}), withTimeout(signal))).json();
+    const got = await readLast(view.key, signal);
     if (signal.aborted) return 0;
-    entry = got.keys?.find(k => k.key === key) ?? null;
+    entry = got.last;
     showAge();
     refreshKey();
     return entry || got.complete ? Math.max(3000, 10 * (Date.now() - began)) : 0;
@@ -120,7 +149,7 @@ const messages = new Poll(async signal => {
   try {
     // One answer holds about 1 MB from the oldest message on, and the newest has to be in it.
     const last = Math.min(mostMessages, Math.ceil(500e3 / (entry.value_bytes ?? 1)));
-    const got = await (await get(path(topic, "records", {key: filter(), last}), withTimeout(signal))).json();
+    const got = await (await get(path(topic, "records", {key: filter(key), last}), withTimeout(signal))).json();
     if (signal.aborted) return 0;
     listed = offset;
     setChildren($("messages"), got.records.filter(r => r.key === key).reverse().map(r => {
@@ -134,21 +163,34 @@ const messages = new Poll(async signal => {
   return Math.max(3000, 20 * (Date.now() - began));
 });
 
-// read returns the last line of a series, which has the points.
-async function read(steps, signal) {
-  const text = await (await get(path(view.topic, "series", {...selection(), ...steps}), signal)).text();
+// readSeries returns the last line of a key's series, which has the points.
+async function readSeries(key, steps, signal) {
+  const text = await (await get(path(logTopicOf(key), "series", {...selection(), key, ...steps}), signal)).text();
   const data = JSON.parse(text.trim().split("\n").at(-1));
   if (!data.done || signal.aborted) throw new Error(data.error ?? "the answer ended early");
   return data;
+}
+
+// read returns the series of several keys as parts {key, data}, and what holds for all parts together.
+async function read(steps, signal, keys = chartKeys()) {
+  const parts = [];
+  for (const key of keys) parts.push({key, data: await readSeries(key, steps, signal)});
+  const all = member => parts.map(part => part.data[member]).filter(value => value !== undefined);
+  const extreme = (pick, member) => all(member).length ? pick(...all(member)) : undefined;
+  return {
+    parts,
+    from: extreme(Math.min, "from"), to: extreme(Math.max, "to"), step_ms: extreme(Math.max, "step_ms"),
+    first_ms: extreme(Math.min, "first_ms"), last_ms: extreme(Math.max, "last_ms"),
+    incomplete: all("incomplete")[0], truncated: all("truncated").some(Boolean), skipped: extreme(Math.max, "skipped"),
+  };
 }
 
 // The node widens a long range to whole hours. Spare points keep its steps at 2 and 24 hours.
 const readRange = (signal, range) => read({...range, points: lengthInHours() > 168 ? 366 : 360, readings: ""}, signal);
 
 // hasMany reports whether a field has too many readings to be drawn as they were sent.
-const hasMany = data => Object.entries(data.fields).some(([name, points]) =>
-  !sentReadings(data, name) && points.some(([, , , , count]) => count > 0));
-const sentReadings = (data, name) => Object.hasOwn(data.readings ?? {}, name) ? data.readings[name] : null;
+const hasMany = ({parts}) => parts.some(({data}) => Object.entries(data.fields).some(([name, points]) =>
+  !sentReadings(data, name) && points.some(([, , , , count]) => count > 0)));
 
 // readFitted reads the charts while no range is chosen. A history shorter than a day is fitted, from its first reading
 // to its last. A longer history chooses the last day, or gets the day up to its last reading while the last day is empty.
@@ -183,15 +225,15 @@ async function findExtent(signal) {
 }
 
 // axis returns the range of the time axis. Fitted readings get a margin, and a single reading stands in the middle.
-function axis(data) {
-  if (!view.fitted || data !== drawn) return {from: data.from, to: data.to};
-  const [from, to] = hasMany(data) ? [data.from, data.to] : [view.fitted.from, view.fitted.to - 1];
+function axis() {
+  if (!view.fitted) return drawn;
+  const [from, to] = hasMany(drawn) ? [drawn.from, drawn.to] : [view.fitted.from, view.fitted.to - 1];
   const margin = (to - from) / 25 || minute;
   return {from: from - margin, to: to + margin};
 }
 
 function legend() {
-  if (!charts.size) return "";
+  if (!hasCharts()) return "";
   if (!hasMany(drawn)) return "The readings are drawn as they were sent.";
   const step = drawn.step_ms < 1000 ? drawn.step_ms + " ms" : duration(drawn.step_ms);
   return "A curve is the mean of each " + step + ", in a band from least to most.";
@@ -204,7 +246,7 @@ const chartPoll = update => new Poll(async signal => {
   try {
     await update(signal);
   } catch (e) {
-    const what = charts.size ? "The charts are incomplete: " : "The charts cannot be read: ";
+    const what = hasCharts() ? "The charts are incomplete: " : "The charts cannot be read: ";
     if (!signal.aborted) {
       setText($("key-note"), what + e.message + ".");
       $("key-rest").hidden = false;
@@ -213,7 +255,7 @@ const chartPoll = update => new Poll(async signal => {
   }
   refreshKey();
   const incomplete = drawn.incomplete ?? days?.incomplete;
-  const empty = charts.size ? "" : "No readings in this range.";
+  const empty = hasCharts() ? "" : "No readings in this range.";
   if (days || !hasUse()) $("key-rest").hidden = false;
   setText($("key-note"), incomplete ? "The charts are incomplete: " + incomplete + "." : empty);
   setText($("key-legend"), legend() +
@@ -224,66 +266,40 @@ const chartPoll = update => new Poll(async signal => {
 });
 
 const series = chartPoll(async signal => {
-  if (view.chosen) {
-    drawn = await readRange(signal);
-    return;
-  }
-  drawn = await readFitted(signal);
+  const lastValues = new Map(), isChosen = view.chosen;
+  for (const key of chartKeys().slice(1)) lastValues.set(key, (await readLast(key, signal)).last);
+  const before = drawn;
+  drawn = await (isChosen ? readRange(signal) : readFitted(signal));
+  entries = lastValues;
+  // A key that has been added may have a meter.
+  if (before && before.parts.length !== drawn.parts.length) use.restart();
+  if (isChosen) return;
   offerRanges();
   offerCSV();
 });
-const use = chartPoll(async signal => { days = await read({step: "day"}, signal) });
-
-// isMeter follows a field's state class. A "total" may also fall, so its readings decide, as they do without a class.
-function isMeter(field) {
-  const stated = deviceOf(view)?.values?.find(v => v.key === view.key && v.field === field)?.state_class;
-  if (stated === "total_increasing") return true;
-  return !stated?.startsWith("measurement") && drawn.kinds?.[field] === "meter";
-}
+const use = chartPoll(async signal => {
+  days = await read({step: "day"}, signal, drawn.parts.filter(hasMeter).map(part => part.key));
+});
 
 function draw() {
-  const device = deviceOf(view), keys = device?.keys ?? [];
+  const device = deviceOf(view), keys = device?.keys ?? [], isWhole = Boolean(wholeDevice());
   setChildren($("key-name"), [make("bdi", device?.name ?? view.key)]);
   showDevice(device);
   for (const id of ["key-now", "key-value"]) $(id).classList.toggle("old", device?.old === true);
   setChildren($("siblings"), keys.length === 1 && device.name === view.key ? [] :
-    keys.slice(0, mostSiblings).map(key => key === view.key ? make("bdi", key) : keyLink(device, key, key)));
-  const values = device?.values?.filter(v => v.key === view.key) ?? [];
-  // On a key that sensors share, the fields of one begin with its id, and the last message may be that of another.
-  const sensor = values[0]?.field.match(/^\[.*\]\./)?.[0] ?? "";
-  const fields = sensor ? values : [...values, ...(entry?.fields ?? []).filter(f => !values.some(v => v.field === f.name))];
-  const shown = () => entry ? valueOf({...entry, fields}, mostFields) : [];
-  setChildren($("key-value"), shown());
-  setChildren($("key-now"), entry && !device?.why ? [ageOf(entry), ...shown()] : []);
+    keys.slice(0, mostSiblings).map(key => key === view.key ? make("bdi", key) : onlyKeyLink(device, key)));
+  const {fields} = fieldsOf(device, view.key, entry);
+  const main = isWhole ? chartedValues(device) : [];
+  const shown = fields => entry ? valueOf({...entry, fields}, mostFields) : [];
+  const mainFirst = [...main, ...fields.filter(f => !main.includes(f))];
+  setChildren($("key-value"), shown(fields));
+  setChildren($("key-now"), entry && !device?.why ? [ageOf(entry), ...shown(mainFirst)] : []);
   $("latest").hidden = !entry;
-  if (drawn) drawCharts(fields, sensor);
-}
-
-// drawCharts takes the names, the units and the order of the charts from fields.
-function drawCharts(fields, sensor) {
-  const place = name => fields.findIndex(f => (f.field ?? f.name) === name) >>> 0, figures = [];
-  const add = (data, name, kind) => {
-    const field = fields[place(name)] ?? {}, id = kind + " " + name;
-    const sent = kind === "curve" ? sentReadings(data, name) : null;
-    const points = sent?.map(([at, value]) => [at, value, value, value, 1]) ?? data.fields[name];
-    const buckets = points.map(([start, least, most, mean, count], i) => {
-      if (least === most) mean = least; // The node's mean includes the value that held before the first reading.
-      if (kind === "use") least = most = mean = data.increase[name][i][1];
-      return {start, least, most, count, mean: kind === "state" ? data.last[name][i][1] : mean};
-    });
-    if (!charts.has(id)) charts.set(id, new Chart(kind, time => charts.forEach(c => c.point(time))));
-    charts.get(id).describe((field.name ?? name) + (kind === "use" ? ", use each day" : ""), field);
-    charts.get(id).draw(buckets, {...axis(data), step: sent ? 0 : data.step_ms}, entry);
-    figures.push(charts.get(id).figure);
-  };
-  const names = Object.keys(drawn.fields).filter(name => name.startsWith(sensor) || name[0] !== "[");
-  const isListed = name => fields[place(name)]?.field !== undefined;
-  const order = (a, b) => (isListed(a) || isListed(b) ? 0 : byImportance(a, b)) || place(a) - place(b);
-  for (const name of names.sort(order)) {
-    if (isMeter(name) && days?.fields[name]) add(days, name, "use");
-    add(drawn, name, drawn.kinds?.[name] === "state" ? "state" : "curve");
-  }
-  for (const [id, chart] of charts) if (!figures.includes(chart.figure)) charts.delete(id);
-  const all = $("charts");
-  if (figures.length !== all.children.length || figures.some((f, i) => f !== all.children[i])) all.replaceChildren(...figures);
+  if (!drawn) return;
+  const parts = drawn.parts.map(({key, data}) => ({
+    key, data,
+    days: days?.parts.find(part => part.key === key)?.data,
+    entry: key === view.key ? entry : entries.get(key),
+  }));
+  drawCharts({device, parts, axis: axis(), foldsOthers: isWhole});
 }

@@ -8,9 +8,13 @@ import {offerCluster, refreshTopic, showTopic} from "./topic.js";
 import {offerTopics, refreshValues, showValues} from "./values.js";
 import {refreshKey, showKey} from "./key.js";
 import {devices, hasNoDevices} from "./devices.js";
-import "./cards.js";
+import "./tiles.js";
 
 const every = 2000;
+
+// site names the site in the browser's tab. Most clusters keep the default name, and then the host says more.
+const defaultCluster = "edge";
+let site = location.hostname;
 
 // say shows one sentence. The advice and the further problems are folded, so that a phone has room for the view.
 function say(state, [sentence, advice], cluster = {}) {
@@ -18,7 +22,7 @@ function say(state, [sentence, advice], cluster = {}) {
   setText($("sentence"), sentence);
   $("sentence").className = state;
   const key = address().key === undefined ? "" : unmarked(address().key) + " · ";
-  document.title = (state === "unwell" ? "⚠ " : "") + key + "edged";
+  document.title = (state === "unwell" ? "⚠ " : "") + key + site + " · edged";
   const offers = [advice && (state === "well" ? "More" : "What to do"), more.length && count(more.length, "more problem")];
   setText($("further"), offers.filter(Boolean).join(" · "));
   $("advice").hidden = !offers.some(Boolean);
@@ -66,6 +70,7 @@ async function ask() {
     return ready.ok ? "This node cannot say how the cluster is: " + c.message : "This node is not ready: " + why;
   }
   c.at = Date.now();
+  site = c.cluster && c.cluster !== defaultCluster ? unmarked(c.cluster) : location.hostname;
   const namesDevices = c.well && c.dead_devices; // A name may contain a full stop.
   const headline = namesDevices ? [c.sentence] : split(aboutNodes(c.sentence));
   say(c.well && !c.dead_devices ? "well" : "unwell", headline, c);

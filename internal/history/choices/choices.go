@@ -15,7 +15,7 @@ type Device struct {
 	// Hidden takes the device off the first screen. A hidden device raises an alarm only if ExpectMs is set.
 	Hidden bool `json:"hidden"`
 	Pinned bool `json:"pinned"`
-	// Main lists the values on the device's card, in their order.
+	// Main lists the values on the device's tile, in their order.
 	Main []Value `json:"main"`
 }
 

@@ -58,6 +58,23 @@ func isTasmotaLeaf(leaf string) bool {
 	return leaf == strings.ToUpper(leaf) && leaf != strings.ToLower(leaf)
 }
 
+// tasmotaUnits has the units of the fields below ENERGY, which Tasmota fixes and does not send.
+var tasmotaUnits = map[string]string{
+	"Power": "W", "ApparentPower": "VA", "ReactivePower": "var", "Voltage": "V", "Current": "A", "Frequency": "Hz",
+	"Total": "kWh", "Today": "kWh", "Yesterday": "kWh", "Period": "Wh",
+}
+
+// unitByConvention returns the unit of a field such as ENERGY.Power or ENERGY.Power.0 in Tasmota's SENSOR, or "".
+func unitByConvention(key, field string) string {
+	_, leaf := cutLeaf(key)
+	below, isEnergy := strings.CutPrefix(field, "ENERGY.")
+	if leaf != "SENSOR" || !isEnergy {
+		return ""
+	}
+	quantity, _, _ := strings.Cut(below, ".")
+	return tasmotaUnits[quantity]
+}
+
 func cutLeaf(key string) (parent, leaf string) {
 	i := strings.LastIndexByte(key, '/')
 	return key[:max(i, 0)], key[i+1:]

@@ -139,7 +139,7 @@ type Value struct {
 	Name  string `json:"name"`
 	Text  string `json:"text"`
 	Unit  string `json:"unit"`
-	// Main marks the values on the device's card.
+	// Main marks the values on the device's tile.
 	Main bool `json:"main"`
 	// Old means that the value no longer comes, or that the node is behind with reading. If the device sends null or
 	// nan in place of the value, Shown is "missing".

@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"maps"
 	"testing"
 
 	"edged/internal/history/choices"
@@ -81,5 +82,19 @@ func TestDiscovery_readsGuardsAndFurtherStates(t *testing.T) {
 		if got := s.cards(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestTasmota_energyHasItsUnits(t *testing.T) {
+	const report = `{"ENERGY":{"Power":41,"Total":12.7,"Factor":0.9},"ANALOG":{"Voltage":3}}`
+	s := newSite().send("tele/plug/SENSOR=" + report)
+	units := map[string]string{}
+	w := &Watcher{tables: map[string]*table{"log": s.table}}
+	for _, v := range w.listing(readsAll, "plug").Devices[0].Values {
+		units[v.Field] = v.Unit
+	}
+	want := map[string]string{"ENERGY.Power": "W", "ENERGY.Total": "kWh", "ENERGY.Factor": "", "ANALOG.Voltage": ""}
+	if !maps.Equal(units, want) {
+		t.Errorf("the units are %v, want %v", units, want)
 	}
 }

@@ -48,7 +48,7 @@ var (
 	isSetting    = words("number select text")
 )
 
-// tier says how sure it is that a value belongs on the card.
+// tier says how sure it is that a value belongs on the tile.
 type tier int
 
 const (
@@ -197,7 +197,7 @@ func (g *group) candidate(m *placement, f fields.Field, e *discovery.Entity) can
 	if e == nil || e.Converted {
 		e = &discovery.Entity{}
 	}
-	c.Unit = cmp.Or(e.Unit, c.Unit)
+	c.Unit = cmp.Or(e.Unit, c.Unit, unitByConvention(m.Key, short))
 	c.StateClass = e.StateClass
 	c.show(f, e)
 	c.Name = cmp.Or(e.Title(), c.Name)

@@ -1,13 +1,15 @@
-// The first screen: the cards of the devices with their curves, and the folds that hold most of them.
+// The first screen: the tiles of the devices with their curves, and the folds that hold most of them.
 import {$, count, decimalsOf, make, number, setItems, setText, shape, unmarked, wrap} from "./text.js";
 import {get, path} from "./address.js";
-import {failure, forget, keyLink, lastSeen, listing, searchAgain, topicOf, watch, watchButton} from "./devices.js";
+import {
+  chartedValues, failure, forget, keyLink, lastSeen, listing, mainValues, searchAgain, topicOf, watch, watchButton,
+} from "./devices.js";
 import {runs} from "./chart.js";
 
 // The place of each device on the first screen.
 
-// A list that is longer than its limit is folded.
-const mostDead = 6, mostLate = 3, mostUnfolded = 12;
+// Up to mostUnfolded devices, only the hidden devices are folded. Beyond that, a list that is longer than its limit is.
+const mostDead = 6, mostLate = 3, mostUnfolded = 40;
 
 const order = new Intl.Collator(undefined, {numeric: true}).compare;
 const firstLevel = key => key.split("/").find(Boolean) ?? "";
@@ -50,9 +52,10 @@ function arrange(devices, isSearch) {
   const places = groupBy([...devices].sort((a, b) => order(a.name, b.name)), placeOf);
   const [unwell, dead, pinned, sites, late, rest, hidden] =
     ["unwell", "dead", "pinned", "sites", "late", "rest", "hidden"].map(place => places.get(place) ?? []);
-  const deadShown = isSearch ? Infinity : mostDead, foldsSites = !isSearch && sites.length > mostUnfolded;
+  const folds = !isSearch && devices.length - hidden.length > mostUnfolded;
+  const deadShown = folds ? mostDead : Infinity, foldsSites = folds && sites.length > mostUnfolded;
   sites.sort((a, b) => b.late - a.late);
-  const foldsLate = !isSearch && late.length > mostLate, foldsRest = !isSearch && rest.length > mostUnfolded;
+  const foldsLate = folds && late.length > mostLate, foldsRest = folds && rest.length > mostUnfolded;
   return [
     {id: "unwell", devices: unwell.slice(0, deadShown)},
     {id: "more-unwell", title: "Also unwell", devices: unwell.slice(deadShown)},
@@ -66,7 +69,7 @@ function arrange(devices, isSearch) {
   ].filter(list => list.devices.length);
 }
 
-const mostCards = 300, mostHints = 8, mostRemembered = 200;
+const mostTiles = 300, mostHints = 8, mostRemembered = 200;
 const storeName = "edged.folds";
 
 // open holds the ids of the open folds. A browser that allows no storage keeps them until the page is closed.
@@ -84,7 +87,6 @@ let refusal = null;
 
 // Two log topics may each have a device with the same id.
 const idOf = d => d.topic + " " + d.id;
-const mainValues = d => (d.values ?? []).filter(v => v.main);
 
 function draw() {
   const all = listing?.devices ?? [], words = $("find-device").value.toLowerCase().split(/\s+/).filter(Boolean);
@@ -116,15 +118,15 @@ function note() {
 }
 
 function list({id, title, devices}) {
-  const e = make("div"), head = make("h2"), items = make("ul", undefined, id === "late" ? "rows" : "cards");
+  const e = make("div"), head = make("h2"), items = make("ul", undefined, id === "late" ? "rows" : "tiles");
   const ranked = [...devices].sort((a, b) => b.watched - a.watched || b.messages - a.messages);
-  const kept = new Set(ranked.slice(0, mostCards));
+  const kept = new Set(ranked.slice(0, mostTiles));
   const shown = title === undefined || open.has(id) ? devices.filter(d => kept.has(d)) : [];
   const isCut = shown.length > 0 && shown.length < devices.length;
   e.dataset.id = id;
   if (title !== undefined) head.append(foldButton(id, title, devices));
-  items.append(...shown.map(d => id === "late" ? lateRow(d) : card(d, title)));
-  e.append(head, items, make("p", isCut ? more(devices.length - mostCards) : "", "soft"));
+  items.append(...shown.map(d => id === "late" ? lateRow(d) : tile(d, title)));
+  e.append(head, items, make("p", isCut ? more(devices.length - mostTiles) : "", "soft"));
   return e;
 }
 
@@ -146,10 +148,10 @@ function hint(d, title) {
   return e;
 }
 
-// item returns a card or a row. Each has the same parts in every state, so that a change of state keeps the focus.
+// item returns a tile or a row. Each has the same parts in every state, so that a change of state keeps the focus.
 function item(d, ...parts) {
   const li = make("li", undefined, d.dead ? "dead" : d.old ? "old" : ""), title = make("h3"), actions = make("div");
-  const key = d.values?.[0]?.key ?? d.keys[0];
+  const key = (chartedValues(d)[0] ?? d.values?.[0])?.key ?? d.keys[0];
   const state = d.dead ? (d.site ? "unwell" : "dead") : d.late ? "late" : "";
   li.dataset.id = idOf(d);
   title.append(keyLink(d, key, make("bdi", d.name)), " ", make("span", state, "badge"));
@@ -164,7 +166,7 @@ function item(d, ...parts) {
 const seenAndWhy = d => "Last seen " + lastSeen(d) + (d.why ? ": " + d.why + "." : "");
 const lateRow = d => item(d, make("small", seenAndWhy(d)));
 
-function card(d, foldTitle) {
+function tile(d, foldTitle) {
   const values = make("p"), room = d.room && d.room !== foldTitle ? " · " + d.room : "";
   values.append(...mainValues(d).map(v => {
     const a = keyLink(d, v.key, (d.old || v.old) && v.shown !== "missing" ? "was " : "", make("b", v.shown), v.unit ? " " + v.unit : "");
@@ -193,7 +195,7 @@ $("lists").onclick = async ({target}) => {
 $("find-device").oninput = () => { searchAgain(); draw() };
 addEventListener("devices", draw);
 
-// The curve of a card has the hourly means of the last day, for the first main value that is a number.
+// The curve of a tile has the hourly means of the last day, for the first main value that is a number.
 
 // A round reads each curve at most once, and all its answers share the budget. The next round begins after a pause.
 const budget = 3000, pause = 5 * 60e3, day = 864e5, mostCurves = 1000;
@@ -202,7 +204,7 @@ let roundBegan = 0, lastAnswer = 0, left = 0, isReading = false;
 // curves holds {asked, line, text} by the id of a slot, the oldest first.
 const curves = new Map();
 
-// slotOf returns a card's place for a curve, which has its size without one. A key with a wildcard has no curve.
+// slotOf returns a tile's place for a curve, which has its size without one. A key with a wildcard has no curve.
 function slotOf(d) {
   const v = mainValues(d).find(v => v.shown && isFinite(v.shown));
   if (!v || /[+#]/.test(v.key) || listing.at - d.last_seen_ms > day) return [];

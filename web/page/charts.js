@@ -1,0 +1,95 @@
+// The charts of a key's or a device's view: which of them are drawn, in which order, and which are folded.
+import {$, byImportance} from "./text.js";
+import {chartedValues} from "./devices.js";
+import {Chart} from "./chart.js";
+
+// charts holds the charts on the page, by their kind, key and field.
+const charts = new Map();
+
+export const hasCharts = () => charts.size > 0;
+export const isFoldOpen = () => $("other-values").open;
+
+export function clearCharts() {
+  charts.clear();
+  $("charts").replaceChildren();
+  $("other-charts").replaceChildren();
+}
+
+// sentReadings returns the readings of a field as they were sent, or null if there are too many.
+export const sentReadings = (data, name) => Object.hasOwn(data.readings ?? {}, name) ? data.readings[name] : null;
+
+// fieldsOf returns the described fields of a key. On a key that sensors share, the fields of a sensor begin with its id,
+// and the last message may be that of another sensor.
+export function fieldsOf(device, key, entry) {
+  const values = device?.values?.filter(v => v.key === key) ?? [];
+  const sensor = values[0]?.field.match(/^\[.*\]\./)?.[0] ?? "";
+  const unlisted = (entry?.fields ?? []).filter(f => !values.some(v => v.field === f.name));
+  return {sensor, fields: sensor ? values : [...values, ...unlisted]};
+}
+
+// isMeter follows a field's state class. A "total" may also fall, so its readings decide, as they do without a class.
+export function isMeter(device, {key, data}, field) {
+  const stated = device?.values?.find(v => v.key === key && v.field === field)?.state_class;
+  if (stated === "total_increasing") return true;
+  return !stated?.startsWith("measurement") && data.kinds?.[field] === "meter";
+}
+
+// seriesOf returns {part, name, field} for each field of a part that has readings, the important fields first.
+function seriesOf(device, part) {
+  const {sensor, fields} = fieldsOf(device, part.key, part.entry);
+  const place = name => fields.findIndex(f => (f.field ?? f.name) === name) >>> 0;
+  const isListed = name => fields[place(name)]?.field !== undefined;
+  const order = (a, b) => (isListed(a) || isListed(b) ? 0 : byImportance(a, b)) || place(a) - place(b);
+  const names = Object.keys(part.data.fields).filter(name => name.startsWith(sensor) || name[0] !== "[");
+  return names.sort(order).map(name => ({part, name, field: fields[place(name)] ?? {}}));
+}
+
+function bucketsOf(kind, data, name, sent) {
+  const points = sent?.map(([at, value]) => [at, value, value, value, 1]) ?? data.fields[name];
+  return points.map(([start, least, most, mean, count], i) => {
+    if (least === most) mean = least; // The node's mean includes the value that held before the first reading.
+    if (kind === "use") least = most = mean = data.increase[name][i][1];
+    return {start, least, most, count, mean: kind === "state" ? data.last[name][i][1] : mean};
+  });
+}
+
+function figureOf(kind, {part, name, field}, title, axis) {
+  const id = JSON.stringify([kind, part.key, name]), data = kind === "use" ? part.days : part.data;
+  const sent = kind === "curve" ? sentReadings(data, name) : null;
+  const {from, to} = kind === "use" ? data : axis;
+  if (!charts.has(id)) charts.set(id, new Chart(kind, time => charts.forEach(c => c.point(time))));
+  const chart = charts.get(id);
+  chart.describe(title + (kind === "use" ? ", use each day" : ""), field);
+  chart.draw(bucketsOf(kind, data, name, sent), {from, to, step: sent ? 0 : data.step_ms}, part.entry);
+  return chart.figure;
+}
+
+function place(parent, figures) {
+  const isSame = figures.length === parent.children.length && figures.every((f, i) => f === parent.children[i]);
+  if (!isSame) parent.replaceChildren(...figures);
+}
+
+// drawCharts takes a part {key, data, days, entry} for each key that has been read: its series, its use each day, and
+// its last value. With foldsOthers, the device's main values come first, and its other values are folded.
+export function drawCharts({device, parts, axis, foldsOthers}) {
+  const all = parts.flatMap(part => seriesOf(device, part));
+  const isOf = v => each => each.part.key === v.key && each.name === v.field;
+  const main = foldsOthers ? chartedValues(device).flatMap(v => all.filter(isOf(v))) : [];
+  const others = all.filter(each => !main.includes(each));
+  const figuresOf = each => {
+    const {part, name, field} = each;
+    // Several keys of a device may have a field of the same name.
+    const title = (field.name ?? name) + (parts.length > 1 && !main.includes(each) ? " · " + part.key : "");
+    const kinds = [part.data.kinds?.[name] === "state" ? "state" : "curve"];
+    if (isMeter(device, part, name) && part.days?.fields[name]) kinds.unshift("use");
+    return kinds.map(kind => figureOf(kind, each, title, axis));
+  };
+  const folds = main.length > 0;
+  const shown = (folds ? main : others).flatMap(figuresOf);
+  const folded = folds && isFoldOpen() ? others.flatMap(figuresOf) : [];
+  for (const [id, {figure}] of charts) if (!shown.includes(figure) && !folded.includes(figure)) charts.delete(id);
+  place($("charts"), shown);
+  place($("other-charts"), folded);
+  const hasUnreadKeys = foldsOthers && device.keys.length > parts.length;
+  $("other-values").hidden = !(folds && others.length) && !hasUnreadKeys;
+}
