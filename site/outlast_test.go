@@ -14,7 +14,7 @@ func TestShownTo_saysTheSameOfFailuresToAUserWhoSeesNoTopic(t *testing.T) {
 	closed := &rights.Policy{Users: []rights.User{{Name: "ann", Admin: true}}}
 	monitor := admin.NewReader(closed, rights.Who{Name: "monitor", By: rights.Certificate},
 		func(string) bool { return false })
-	const promise = "any 1 node may fail; 1 partition bears less by its own settings"
+	const promise = "any 1 node may fail; 1 partition has too few replicas for that"
 	for want, third := range map[string]wire.NodeDescription{
 		promise: {},
 		"nothing is promised while n3 is damaged": {

@@ -517,7 +517,7 @@ func (v *nodeView) checkDevice(f *findings, where string) {
 	f.add("wear", where, verdict, wearText(d), "write larger batches, which shows within a day; "+
 		"or copy the data without wear.json to a card with a higher endurance, and set card-tbw to that endurance")
 	if d.CardFlushesPerDay >= wearingFlushesPerDay {
-		what := fmt.Sprintf("the SD card got %d flushes a second during the last day, as with many QoS 1 messages; "+
+		what := fmt.Sprintf("the SD card got %d syncs a second during the last day, as with many QoS 1 messages; "+
 			"that can wear a card out within two years", d.CardFlushesPerDay/secondsPerDay)
 		f.add("flushes", where, verdictWarning, what,
 			"move the data to an SSD, or let a power cut cost the last second, which shows within a day: "+

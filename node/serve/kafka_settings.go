@@ -101,7 +101,7 @@ func checkHonored(old, set map[string]string, replicas int) error {
 		case name == "min.insync.replicas" && min(n, int64(replicas)) > majority:
 			why = fmt.Sprintf("acks=all waits for %d of %d replicas; lower it, or add replicas", majority, replicas)
 		case strings.HasPrefix(name, "flush.") && n != math.MaxInt64 && cmp.Or(set[metadata.DurabilityKey], old[metadata.DurabilityKey]) == "relaxed":
-			why = "set durability=fsync, which flushes every record"
+			why = "set durability=fsync, which syncs every record"
 		case name == "message.timestamp.difference.max.ms" && n != metadata.NoTimestampLimit:
 			why = "set " + metadata.TimestampBefore + " and " + metadata.TimestampAfter + ", as in Kafka 4"
 		}

@@ -125,9 +125,9 @@ func promise(o wire.Outlasts) string {
 	case 0:
 		return text
 	case 1:
-		return text + "; 1 partition bears less by its own settings"
+		return text + "; 1 partition has too few replicas for that"
 	}
-	return fmt.Sprintf("%s; %s bear less by their own settings", text, units.Count(o.Except, "partition"))
+	return fmt.Sprintf("%s; %s have too few replicas for that", text, units.Count(o.Except, "partition"))
 }
 
 func (s Site) holders() (count int) {

@@ -64,10 +64,10 @@ func TestOf_promisesWhatTheWeakestGroupBears(t *testing.T) {
 		"seven nodes":             {siteOf("-------", "12345", "12345", "567"), one, 2},
 		"seven replicas":          {siteOf("-------", "12345", "1234567"), two, 0},
 		"one replica": {
-			siteOf("-----", "12345", "12345", "1", "2"), two + "; 2 partitions bear less by their own settings", 0,
+			siteOf("-----", "12345", "12345", "1", "2"), two + "; 2 partitions have too few replicas for that", 0,
 		},
 		"min.insync.replicas": {
-			siteOf("---", "123", "12").with(needsTwoDisks), one + "; 1 partition bears less by its own settings", 0,
+			siteOf("---", "123", "12").with(needsTwoDisks), one + "; 1 partition has too few replicas for that", 0,
 		},
 		"three zones":           {siteOf("aabbcc", "135", "246", "13"), one + orZone, 2},
 		"five in three zones":   {siteOf("aabbc", "12345", "12345"), two + orZone, 0},

@@ -36,11 +36,11 @@ type sitePlan struct {
 
 // knownSites are the sites of the first seeds.
 var knownSites = []sitePlan{
-	{holders: 3, zones: 3, line: "any 1 node may fail, or any one zone; 2 partitions bear less by their own settings"},
-	{holders: 5, replicas: 5, line: "any 2 nodes may fail; 2 partitions bear less by their own settings"},
-	{holders: 4, zones: 2, witness: true, line: "any 1 node may fail; 2 partitions bear less by their own settings"},
-	{holders: 7, line: "any 1 node may fail; 2 partitions bear less by their own settings"},
-	{holders: 6, zones: 3, line: "any 1 node may fail, or any one zone; 2 partitions bear less by their own settings"},
+	{holders: 3, zones: 3, line: "any 1 node may fail, or any one zone; 2 partitions have too few replicas for that"},
+	{holders: 5, replicas: 5, line: "any 2 nodes may fail; 2 partitions have too few replicas for that"},
+	{holders: 4, zones: 2, witness: true, line: "any 1 node may fail; 2 partitions have too few replicas for that"},
+	{holders: 7, line: "any 1 node may fail; 2 partitions have too few replicas for that"},
+	{holders: 6, zones: 3, line: "any 1 node may fail, or any one zone; 2 partitions have too few replicas for that"},
 	{holders: 7, zones: 3, replicas: 5},
 }
 
