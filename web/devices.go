@@ -34,7 +34,8 @@ func (s *Server) listDevices(w http.ResponseWriter, r *http.Request) {
 	var l devices.Listing
 	err := x.memory.grow(ctx, answerBytes/2)
 	if err == nil {
-		l, err = s.askDevices(r, devices.Request{Search: r.URL.Query().Get("search")}, clusterTimeout)
+		wanted := devices.Request{Search: r.URL.Query().Get("search"), ID: r.URL.Query().Get("id")}
+		l, err = s.askDevices(r, wanted, clusterTimeout)
 	}
 	if err != nil {
 		s.fail(w, "", err)

@@ -71,6 +71,70 @@ func TestPage_aPlugOpensWithItsPowerAndItsEnergy(t *testing.T) {
 	b.equals(titles, mainCharts)
 }
 
+// sendThreeDays stores the messages that each returns for every half hour of the last three days, as pairs of a topic
+// and a payload.
+func sendThreeDays(t *testing.T, c *cluster, each func(age time.Duration) [][2]string) {
+	t.Helper()
+	var records []*kgo.Record
+	for age := 72 * time.Hour; age >= 0; age -= 30 * time.Minute {
+		for _, m := range each(age) {
+			at := time.Now().Add(-age)
+			records = append(records, &kgo.Record{Topic: "mqtt", Key: []byte(m[0]), Value: []byte(m[1]), Timestamp: at})
+		}
+	}
+	_, err := c.adm.CreateTopic(t.Context(), 1, 1, nil, "mqtt")
+	if err == nil {
+		err = c.cl.ProduceSync(t.Context(), records...).FirstErr()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestPage_unusualDevicesOpenWithWhatMatters(t *testing.T) {
+	const twoChannels = `{"ANALOG":{"Temperature":51},"ENERGY":{"Total":3,"Yesterday":1,"Today":1,"Period":0,` +
+		`"Power":[23,67],"ApparentPower":[30,70],"ReactivePower":[5,6],"Factor":[1,1],"Voltage":231,"Current":[1,2]}}`
+	b := openBrowser(t, 390, 844, false)
+	c := startNodes(t, 1, func(int, *node) {})
+	sendThreeDays(t, c, func(age time.Duration) [][2]string {
+		messages := [][2]string{{"home/attic/humidity", "55"}, {"tele/twin/SENSOR", twoChannels}, {"big/status", "online"}}
+		if age > 50*time.Hour {
+			messages = append(messages, [2]string{"home/attic/temperature", "12"})
+		}
+		for i := range 14 {
+			messages = append(messages, [2]string{fmt.Sprintf("big/sensor/v%02d/state", i), "7"})
+		}
+		return messages
+	})
+	titles := textsOf("#charts figcaption bdi")
+	tap := func(name string) {
+		b.open("about:blank")
+		b.open("http://" + c.nodes[0].addr.HTTP + "/#view=devices")
+		b.shows("#lists", name)
+		b.do(fmt.Sprintf(`[...document.querySelectorAll("#lists h3 a")].find(a => a.text.includes(%q)).click()`, name))
+	}
+
+	t.Log("A main value that no longer comes is drawn up to its last reading.")
+	tap("attic")
+	b.equals(titles, "temperature|humidity")
+	b.shows("#h-csv", "home/attic/temperature")
+	b.click(`#ranges a[href$="day"]`)
+	b.shows("#key-note", "No readings of temperature in this range.")
+
+	t.Log("Each channel's power comes first, and a value that the listing lacks has its unit.")
+	tap("twin")
+	b.equals(titles, "ENERGY.Power.0|ENERGY.Power.1|ENERGY.Total|ANALOG.Temperature")
+	b.click("#other-values summary")
+	b.shows("#other-charts", "231 V", "2 A")
+
+	t.Log("A device without main values keeps its other charts in the fold.")
+	tap("big")
+	b.equals(countOf("#charts figure"), "1")
+	b.click("#other-values summary")
+	b.shows("#other-charts", "v13 · big/sensor/v13/state")
+	b.equals(countOf("#charts figure"), "1")
+}
+
 func TestPage_fortyDevicesAreUnfolded(t *testing.T) {
 	const most = 40
 	var all []object

@@ -71,10 +71,12 @@ function place(parent, figures) {
 
 // drawCharts takes a part {key, data, days, entry} for each key that has been read: its series, its use each day, and
 // its last value. With foldsOthers, the device's main values come first, and its other values are folded.
+// Where no main value has a chart, the values of the first part stand in.
 export function drawCharts({device, parts, axis, foldsOthers}) {
   const all = parts.flatMap(part => seriesOf(device, part));
   const isOf = v => each => each.part.key === v.key && each.name === v.field;
-  const main = foldsOthers ? chartedValues(device).flatMap(v => all.filter(isOf(v))) : [];
+  const charted = foldsOthers ? chartedValues(device).flatMap(v => all.filter(isOf(v))) : [];
+  const main = charted.length ? charted : all.filter(each => each.part === parts[0]);
   const others = all.filter(each => !main.includes(each));
   const figuresOf = each => {
     const {part, name, field} = each;
@@ -84,12 +86,11 @@ export function drawCharts({device, parts, axis, foldsOthers}) {
     if (isMeter(device, part, name) && part.days?.fields[name]) kinds.unshift("use");
     return kinds.map(kind => figureOf(kind, each, title, axis));
   };
-  const folds = main.length > 0;
-  const shown = (folds ? main : others).flatMap(figuresOf);
-  const folded = folds && isFoldOpen() ? others.flatMap(figuresOf) : [];
+  const shown = main.flatMap(figuresOf);
+  const folded = isFoldOpen() ? others.flatMap(figuresOf) : [];
   for (const [id, {figure}] of charts) if (!shown.includes(figure) && !folded.includes(figure)) charts.delete(id);
   place($("charts"), shown);
   place($("other-charts"), folded);
   const hasUnreadKeys = foldsOthers && device.keys.length > parts.length;
-  $("other-values").hidden = !(folds && others.length) && !hasUnreadKeys;
+  $("other-values").hidden = !others.length && !hasUnreadKeys;
 }

@@ -16,13 +16,23 @@ export function deviceOf({topic, key, device}) {
 export const hasNoDevices = () => listing ? !listing.total : failure !== "";
 export const lastSeen = d => d.not_heard ? "at an unknown time" : duration(listing.at - d.last_seen_ms) + " ago";
 
-// chartedValues returns a device's main values in the order of their charts. What a device measures comes before its
-// switch, as the power of a plug does.
+// chartedValues returns the values that a device's view opens with, in the order of their charts. What a device measures
+// comes before its switch. A tile may have no room for Tasmota's power and energy, so they are added here, unless the
+// owner has chosen the main values.
 export function chartedValues(d) {
   const isSwitch = v => v.on === "on";
-  return mainValues(d).sort((a, b) => isSwitch(a) - isSwitch(b));
+  const named = pattern => d.choices.main?.length ? [] : (d.values ?? []).filter(v => pattern.test(v.field));
+  const metered = [...named(/^ENERGY\.Power(\.\d+)?$/), ...named(/^ENERGY\.Total(\.\d+)?$/)];
+  return [...new Set([...metered, ...mainValues(d)])].sort((a, b) => isSwitch(a) - isSwitch(b));
 }
 export const mainValues = d => (d.values ?? []).filter(v => v.main);
+
+// readAllValues returns a device's values, of which the listing has only the first.
+export async function readAllValues(d, signal) {
+  if (!d.more_values) return [];
+  const got = await (await get("devices?id=" + encodeURIComponent(d.id), withTimeout(signal))).json();
+  return got.devices?.[0]?.values ?? [];
+}
 
 // keyLink returns a link to the view of a device, with the messages of one of its keys.
 export function keyLink(d, key, ...children) {

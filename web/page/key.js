@@ -1,9 +1,9 @@
 // The view of one key: its last value, the choice of a range for its charts and its CSV, and its latest messages.
 // The view of a device is that of one of its keys, with the charts of all its keys.
-import {$, ageOf, count, duration, make, plain, setChildren, setText, valueOf, when} from "./text.js";
+import {$, ageOf, count, duration, make, plain, setChildren, setText, unmarked, valueOf, when} from "./text.js";
 import {Poll, get, link, path, withTimeout} from "./address.js";
 import {valuesLink} from "./values.js";
-import {chartedValues, deviceOf, failure, listing, onlyKeyLink, topicOf} from "./devices.js";
+import {chartedValues, deviceOf, failure, listing, onlyKeyLink, readAllValues, topicOf} from "./devices.js";
 import {showDevice} from "./choices.js";
 import {clearCharts, drawCharts, fieldsOf, hasCharts, isFoldOpen, isMeter, sentReadings} from "./charts.js";
 
@@ -18,6 +18,9 @@ let view = null, entry = null, listed = null;
 // other keys of the charts, by key. askedKeys names the keys that the series are read for.
 let drawn = null, days = null, entries = new Map(), askedKeys = "";
 
+// allValues has the values of the view's device, if the listing lacks some. They give the charts their names and units.
+let allValues = [];
+
 const date = t => new Date(t - new Date(t).getTimezoneOffset() * 60e3).toISOString().slice(0, 10);
 const instant = t => new Date(Math.max(0, t)).toISOString();
 const lastHours = range => "-" + ranges.get(range) + "h";
@@ -28,8 +31,17 @@ const during = range => link({topic: view.topic, key: view.key, device: view.dev
 // A key may hold the characters of a wildcard.
 const filter = key => key.replace(/[^/]*[+#][^/]*/g, "+");
 
+// viewedDevice returns the device of the view, with all its values. The values of the listing are the newer.
+function viewedDevice() {
+  const device = deviceOf(view);
+  if (!device?.more_values) return device;
+  const isListed = v => device.values.some(listed => listed.key === v.key && listed.field === v.field);
+  const unlisted = allValues.filter(v => !isListed(v)).map(v => ({...v, main: false}));
+  return {...device, values: [...device.values, ...unlisted]};
+}
+
 // wholeDevice returns the device of the view, unless the address asks for the charts of one key.
-const wholeDevice = () => view.device && !view.only ? deviceOf(view) : undefined;
+const wholeDevice = () => view.device && !view.only ? viewedDevice() : undefined;
 const logTopicOf = key => key === view.key ? view.topic : topicOf(wholeDevice(), key);
 
 // chartKeys returns the keys of the charts. The keys without a main value are read only while the fold is open.
@@ -49,7 +61,7 @@ export function showKey(at) {
   use.restart();
   drawn = days = null;
   clearCharts();
-  if (!same) $("other-values").open = false;
+  if (!same) { $("other-values").open = false; allValues = [] }
   $("key-rest").hidden = true; // The charts would push its links away from a finger.
   if (!same) { newest.restart(); messages.restart(); entry = listed = null; showAge(); $("messages").replaceChildren() }
   if (!view) return showDevice();
@@ -97,7 +109,7 @@ function offerCSV() {
     download("stored messages", "records", {}, "The messages of this range that are still stored")]);
 }
 
-const hasMeter = part => Object.keys(part.data.fields).some(field => isMeter(deviceOf(view), part, field));
+const hasMeter = part => Object.keys(part.data.fields).some(field => isMeter(viewedDevice(), part, field));
 const hasUse = () => drawn && (view.from || lengthInHours() > 1) && drawn.parts.some(hasMeter);
 
 $("other-values").ontoggle = refreshKey;
@@ -171,16 +183,21 @@ async function readSeries(key, steps, signal) {
   return data;
 }
 
+// hasStopped reports whether the main value of the view's key no longer comes. The charts then fit that key alone, so
+// that they show its last readings although the device's other keys go on.
+const hasStopped = () => wholeDevice()?.values?.some(v => v.key === view.key && v.main && v.old);
+
 // read returns the series of several keys as parts {key, data}, and what holds for all parts together.
 async function read(steps, signal, keys = chartKeys()) {
   const parts = [];
   for (const key of keys) parts.push({key, data: await readSeries(key, steps, signal)});
   const all = member => parts.map(part => part.data[member]).filter(value => value !== undefined);
   const extreme = (pick, member) => all(member).length ? pick(...all(member)) : undefined;
+  const extent = hasStopped() ? parts[0].data : {first_ms: extreme(Math.min, "first_ms"), last_ms: extreme(Math.max, "last_ms")};
   return {
     parts,
     from: extreme(Math.min, "from"), to: extreme(Math.max, "to"), step_ms: extreme(Math.max, "step_ms"),
-    first_ms: extreme(Math.min, "first_ms"), last_ms: extreme(Math.max, "last_ms"),
+    first_ms: extent.first_ms, last_ms: extent.last_ms,
     incomplete: all("incomplete")[0], truncated: all("truncated").some(Boolean), skipped: extreme(Math.max, "skipped"),
   };
 }
@@ -239,6 +256,13 @@ function legend() {
   return "A curve is the mean of each " + step + ", in a band from least to most.";
 }
 
+// aboutMissingCharts names the main values that have no chart, because the range has none of their readings.
+function aboutMissingCharts() {
+  const isDrawn = v => drawn.parts.some(({key, data}) => key === v.key && Object.hasOwn(data.fields, v.field));
+  const missing = wholeDevice() ? chartedValues(wholeDevice()).filter(v => v.old && !isDrawn(v)) : [];
+  return missing.length ? "No readings of " + missing.map(v => v.name).join(", ") + " in this range." : "";
+}
+
 // chartPoll repeats update, which reads a series and keeps the answer.
 const chartPoll = update => new Poll(async signal => {
   const began = Date.now();
@@ -255,7 +279,7 @@ const chartPoll = update => new Poll(async signal => {
   }
   refreshKey();
   const incomplete = drawn.incomplete ?? days?.incomplete;
-  const empty = hasCharts() ? "" : "No readings in this range.";
+  const empty = hasCharts() ? aboutMissingCharts() : "No readings in this range.";
   if (days || !hasUse()) $("key-rest").hidden = false;
   setText($("key-note"), incomplete ? "The charts are incomplete: " + incomplete + "." : empty);
   setText($("key-legend"), legend() +
@@ -267,6 +291,8 @@ const chartPoll = update => new Poll(async signal => {
 
 const series = chartPoll(async signal => {
   const lastValues = new Map(), isChosen = view.chosen;
+  const values = deviceOf(view) ? await readAllValues(deviceOf(view), signal) : [];
+  if (!signal.aborted) allValues = values;
   for (const key of chartKeys().slice(1)) lastValues.set(key, (await readLast(key, signal)).last);
   const before = drawn;
   drawn = await (isChosen ? readRange(signal) : readFitted(signal));
@@ -282,12 +308,13 @@ const use = chartPoll(async signal => {
 });
 
 function draw() {
-  const device = deviceOf(view), keys = device?.keys ?? [], isWhole = Boolean(wholeDevice());
+  const device = viewedDevice(), keys = device?.keys ?? [], isWhole = Boolean(wholeDevice());
   setChildren($("key-name"), [make("bdi", device?.name ?? view.key)]);
   showDevice(device);
   for (const id of ["key-now", "key-value"]) $(id).classList.toggle("old", device?.old === true);
   setChildren($("siblings"), keys.length === 1 && device.name === view.key ? [] :
-    keys.slice(0, mostSiblings).map(key => key === view.key ? make("bdi", key) : onlyKeyLink(device, key)));
+    keys.slice(0, mostSiblings).map(key => key === view.key && !isWhole ? make("bdi", key) : onlyKeyLink(device, key)));
+  setText($("h-csv"), isWhole && keys.length > 1 ? "CSV of " + unmarked(view.key) + ":" : "CSV of");
   const {fields} = fieldsOf(device, view.key, entry);
   const main = isWhole ? chartedValues(device) : [];
   const shown = fields => entry ? valueOf({...entry, fields}, mostFields) : [];
