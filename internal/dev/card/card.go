@@ -30,6 +30,8 @@ type Options struct {
 	Size int64 // bytes
 	// Flush is how long a flush takes.
 	Flush time.Duration
+	// Speed limits the bandwidth, unless it is zero.
+	Speed Speed
 	// Lies makes flushes do nothing: what was written gets to the flash some time later or not at all.
 	Lies bool
 	// Seed of what survives a cut.
@@ -49,6 +51,7 @@ type Card struct {
 	dead  bool             // without power
 	stall time.Duration    // of the next flush
 	rand  *rand.Rand
+	queue queue
 }
 
 // Available says why there can be no card on this machine, or nil.
@@ -166,6 +169,25 @@ func (c *Card) SetFlush(d time.Duration) {
 	c.o.Flush = d
 }
 
+// SetSpeed changes the card's bandwidth.
+func (c *Card) SetSpeed(s Speed) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.o.Speed = s
+}
+
+// awaitTransfer returns when the card has had the time for a read or a write.
+func (c *Card) awaitTransfer(isWrite bool, offset int64, length int) {
+	c.mu.Lock()
+	speed := c.o.Speed.Read
+	if isWrite {
+		speed = c.o.Speed.Write
+	}
+	end := c.queue.transfer(time.Now(), speed, offset, int64(length))
+	c.mu.Unlock()
+	time.Sleep(time.Until(end))
+}
+
 // Stall makes the next flush take so much longer, as cards do that tidy up.
 func (c *Card) Stall(d time.Duration) {
 	c.mu.Lock()
@@ -270,6 +292,7 @@ func (i *imageNode) Open(context.Context, uint32) (fs.FileHandle, uint32, syscal
 
 func (i *imageNode) Read(_ context.Context, _ fs.FileHandle, to []byte, off int64) (fuse.ReadResult, syscall.Errno) {
 	c := i.card
+	c.awaitTransfer(false, off, len(to))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.dead {
@@ -290,6 +313,7 @@ func (i *imageNode) Read(_ context.Context, _ fs.FileHandle, to []byte, off int6
 
 func (i *imageNode) Write(_ context.Context, _ fs.FileHandle, data []byte, off int64) (uint32, syscall.Errno) {
 	c := i.card
+	c.awaitTransfer(true, off, len(data))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.dead {
@@ -315,6 +339,9 @@ func (i *imageNode) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno 
 	c.mu.Lock()
 	wait := c.o.Flush + c.stall
 	c.stall = 0
+	if c.o.Speed != (Speed{}) {
+		wait = time.Until(c.queue.serve(time.Now(), wait))
+	}
 	c.mu.Unlock()
 	time.Sleep(wait)
 	c.mu.Lock()

@@ -19,6 +19,7 @@ var hideNothing = map[string]string{
 	"internal/dev/card":      "the test binary runs again, and reads no file of the tree",
 	"internal/dev/inputs":    "go tests a module that the test has written",
 	"internal/dev/leak":      "the test binary runs again, and reads no file of the tree",
+	"internal/dev/pi":        "a shell runs an empty loop",
 	"internal/dev/sim":       "the test binary runs again, and reads no file of the tree",
 	"internal/dev/story":     "mosquitto gets settings that the test has written",
 	"internal/history/sheet": "LibreOffice gets a sheet that the test has written",
