@@ -27,6 +27,8 @@ const (
 	// waitTimeout is how long anything may take on a busy machine.
 	waitTimeout = 60 * time.Second
 	pollEvery   = 50 * time.Millisecond
+	// clusterName shows in the README's pictures.
+	clusterName = "hill-farm"
 )
 
 // await waits until ok gives no error and gives its last one if it does not come to that.
@@ -131,8 +133,8 @@ func freePort(_ *testing.T, ip string) string { return nodeproc.FreePort(ip) }
 
 func (n *node) launch(t *testing.T) {
 	t.Helper()
-	line := append(append(slices.Clone(n.prefix), cmp.Or(n.program, edged(t))), "--data-dir", filepath.Join(n.dir, "data"), "--node-name", n.name, "--cluster", "interop",
-		"--gossip-addr", n.gossip)
+	line := append(slices.Clone(n.prefix), cmp.Or(n.program, edged(t)), "--data-dir", filepath.Join(n.dir, "data"),
+		"--node-name", n.name, "--cluster", clusterName, "--gossip-addr", n.gossip)
 	if n.listensEverywhere {
 		line = append(line, "--http-addr", ":7480")
 	} else {
