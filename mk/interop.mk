@@ -60,6 +60,15 @@ bench-peers-card: ## run only the loads and starts of bench-peers that are on sl
 bench-peers-election: ## run only the election of bench-peers that is beside a slow card (root; SHORT=1 only tries it)
 	cd test/interop && PEERS=1 $(TEST) -count=1 -v -timeout $(TIMEOUT) -run 'TestPeersElection$$' .
 
+.PHONY: test-pi
+test-pi: ## run storms of sign-ins, frames and a copy on simulated Pis (root)
+	PI=1 $(TEST) -count=1 ./internal/dev/pi
+	cd test/interop && PI=1 $(TEST) -count=1 -v -timeout $(TIMEOUT) -run '^TestPi_' .
+
+.PHONY: bench-pi
+bench-pi: ## measure edged and its peers on simulated Pis (PART=oneNode, returningNode, mqtt or sizes; SHORT=1 for one round; root)
+	cd test/interop && PI=1 SHORT="$(SHORT)" $(TEST) -count=1 -v -timeout 60m -run '^TestPiBench_$(PART)' .
+
 .PHONY: interop-kafka
 interop-kafka: ## compare edged's answers with those of Apache Kafka (Java 17, Maven)
 	cd test/interop && go test -count=1 -timeout $(TIMEOUT) ./kafka

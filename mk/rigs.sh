@@ -11,7 +11,7 @@ failing=(kafka-answers client-suites power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
 timed=(clients troubles pager processes site-stories full-tests races tests-32 planted-faults simulation)
 computing=(packages reproducible embedding mqtt-stories site-days fuzz)
-measuring=(finds-leader mqtt-clients overload bench-processes bench-card bench-acks bench-peers bench-mqtt bench-charts bench-aged)
+measuring=(finds-leader mqtt-clients overload pis bench-pi bench-processes bench-card bench-acks bench-peers bench-mqtt bench-charts bench-aged)
 
 # A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
 no_database="the database of vulnerabilities cannot be reached"
@@ -92,6 +92,17 @@ rig_overload() {
 rig_bench_card() {
 	need_cards
 	make bench-card
+}
+
+rig_pis() {
+	need_cards
+	make test-pi
+}
+
+rig_bench_pi() {
+	need_cards
+	need java:default-jdk-headless mvn:maven
+	make bench-pi
 }
 
 rig_upgrades() {

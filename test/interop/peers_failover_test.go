@@ -215,23 +215,40 @@ func (p franzProbe) read(ctx context.Context, last string) (values []string, err
 	return values, ctx.Err()
 }
 
+// leader asks the leader too, because a node that has just started does not yet know which replicas lag.
 func (p franzProbe) leader(ctx context.Context) (int, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &p.topic}}
-	answer, err := request.RequestWith(ctx, p.client)
+	leader, err := p.askForLeader(ctx, p.client)
 	if err != nil {
 		return 0, err
 	}
-	if len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("the topic %s is not known", p.topic)
+	leader, err = p.askForLeader(ctx, p.client.Broker(int(leader.NodeID)))
+	return slices.Index(p.seeds, fmt.Sprint(leader.Host, ":", leader.Port)), err
+}
+
+// askForLeader returns the leader of the first partition, or an error unless all partitions are in sync.
+func (p franzProbe) askForLeader(ctx context.Context, to kmsg.Requestor) (kmsg.MetadataResponseBroker, error) {
+	var none kmsg.MetadataResponseBroker
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &p.topic}}
+	answer, err := request.RequestWith(ctx, to)
+	if err != nil {
+		return none, err
 	}
-	partition := answer.Topics[0].Partitions[0]
-	for _, b := range answer.Brokers {
-		if b.NodeID == partition.Leader && len(partition.ISR) == len(p.seeds) {
-			return slices.Index(p.seeds, fmt.Sprint(b.Host, ":", b.Port)), nil
+	if len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) == 0 {
+		return none, fmt.Errorf("the topic %s is not known", p.topic)
+	}
+	for _, partition := range answer.Topics[0].Partitions {
+		if len(partition.ISR) != len(p.seeds) {
+			return none, fmt.Errorf("of partition %d, %v are in sync", partition.Partition, partition.ISR)
 		}
 	}
-	return 0, fmt.Errorf("the leader is %d, and %v are in sync", partition.Leader, partition.ISR)
+	leader := answer.Topics[0].Partitions[0].Leader
+	for _, b := range answer.Brokers {
+		if b.NodeID == leader {
+			return b, nil
+		}
+	}
+	return none, fmt.Errorf("the leader %d is no known broker", leader)
 }
 
 // activeController returns the index of the broker that leads Kafka's metadata. A Metadata answer names any broker.

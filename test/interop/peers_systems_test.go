@@ -124,6 +124,7 @@ func withFranz(t *testing.T, s peerSystem, settings map[string]*string) peerSyst
 			cl.Close()
 			_, _ = admin.DeleteTopic(context.WithoutCancel(ctx), topic) // What is left goes with the nodes.
 		}
+		p.leader = franzProbe{client: cl, seeds: seeds, topic: topic}.leader
 		p.send = func(partition int, value []byte) error {
 			cl.Produce(context.WithoutCancel(ctx), &kgo.Record{Partition: int32(partition), Value: value}, func(_ *kgo.Record, err error) { acked(err) })
 			return nil
@@ -187,12 +188,12 @@ func natsPeerIn(t *testing.T, newDir func() string, program string, nodes int, d
 	s.probe = func(ctx context.Context, topic string) (peerProbe, error) {
 		return newNATSProbe(ctx, clients, topic, natsTimeout)
 	}
-	nc, err := nats.Connect("nats://" + strings.Join(clients, ",nats://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
 	s.open = func(ctx context.Context, topic string, l peerLoad, acked func(error)) (peerTopic, error) {
+		nc, err := nats.Connect("nats://" + strings.Join(clients, ",nats://"))
+		if err != nil {
+			return peerTopic{}, err
+		}
+		t.Cleanup(nc.Close) // A second Close does nothing.
 		return openNATS(ctx, nc, topic, l, nodes, acked)
 	}
 	return s
@@ -248,6 +249,14 @@ func openNATS(ctx context.Context, nc *nats.Conn, topic string, l peerLoad, repl
 		for _, s := range subjects {
 			_ = js.DeleteStream(context.WithoutCancel(ctx), s) // what is left goes with the servers
 		}
+		nc.Close()
+	}
+	p.leader = func(ctx context.Context) (int, error) {
+		stream, err := js.Stream(ctx, subjects[0])
+		if err != nil {
+			return 0, err
+		}
+		return natsProbe{stream: stream, replicas: replicas}.leader(ctx)
 	}
 	p.send = func(partition int, value []byte) error {
 		_, err := js.PublishAsync(subjects[partition], value)

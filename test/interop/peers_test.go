@@ -122,7 +122,9 @@ type peerTopic struct {
 	send func(partition int, value []byte) error
 	// consume calls each for all records that come, until ctx ends.
 	consume func(ctx context.Context, each func(value []byte)) error
-	close   func()
+	// leader is that of peerProbe. It names the leader of the first partition.
+	leader func(ctx context.Context) (int, error)
+	close  func()
 }
 
 // TestPeers writes the same records to edged, Apache Kafka and NATS JetStream, in turns, and prints tables. It runs
