@@ -97,7 +97,9 @@ func TestPage_unusualDevicesOpenWithWhatMatters(t *testing.T) {
 	b := openBrowser(t, 390, 844, false)
 	c := startNodes(t, 1, func(int, *node) {})
 	sendThreeDays(t, c, func(age time.Duration) [][2]string {
-		messages := [][2]string{{"home/attic/humidity", "55"}, {"tele/twin/SENSOR", twoChannels}, {"big/status", "online"}}
+		messages := [][2]string{
+			{"home/attic/humidity", "55"}, {"tele/twin/SENSOR", twoChannels}, {"big/status", "online"},
+		}
 		if age > 50*time.Hour {
 			messages = append(messages, [2]string{"home/attic/temperature", "12"})
 		}

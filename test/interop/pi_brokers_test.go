@@ -61,7 +61,9 @@ func newBrokerLock(t *testing.T, key crypto.Signer, users int) *brokerLock {
 		return file
 	}
 	now := time.Now()
-	wanted := &x509.Certificate{DNSNames: []string{host}, NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(1, 0, 0)}
+	wanted := &x509.Certificate{
+		DNSNames: []string{host}, NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(1, 0, 0),
+	}
 	cert, err := x509.CreateCertificate(rand.Reader, wanted, wanted, key.Public(), key)
 	check(err)
 	private, err := x509.MarshalPKCS8PrivateKey(key)

@@ -57,13 +57,13 @@ func exchange(conn net.Conn, request packets.ControlPacket) error {
 	}
 	answer, err := packets.ReadPacket(conn)
 	connack, isConnack := answer.(*packets.ConnackPacket)
-	if isConnack && connack.ReturnCode != packets.Accepted && connack.ReturnCode != packets.ErrRefusedServerUnavailable {
-		return fmt.Errorf("%w with code %d", errTurnedAway, connack.ReturnCode)
-	}
-	if isConnack && connack.ReturnCode != packets.Accepted {
+	switch {
+	case !isConnack || connack.ReturnCode == packets.Accepted:
+		return err
+	case connack.ReturnCode == packets.ErrRefusedServerUnavailable:
 		return errors.New("the broker is unavailable")
 	}
-	return err
+	return fmt.Errorf("%w with code %d", errTurnedAway, connack.ReturnCode)
 }
 
 // storm is how devices come all at once.

@@ -42,7 +42,7 @@ than 100 %.
 | groups and their offsets | seven eighths of the limit, which is [what one client may fill](kafka.md#limits) |
 | the memory for MQTT sessions | [the part that one client may fill](board.md#memory) |
 | topics, partitions and replicas | the limit; with ''kafka-auto-create'', the point where auto-creation stops |
-| users and rules | the limit in the table; a cluster that still has a lower limit raises that limit by itself when it needs the room |
+| users and rules | the limit in the table; a cluster with a lower limit raises it by itself when it needs room |
 
 - Auto-creation leaves 400 topics, partitions and replicas free. It also leaves room for one more topic from each
   node, because the nodes may create topics at the same moment.
