@@ -19,6 +19,9 @@ func TestNearLimit_isShownAndChangesNoExitCode(t *testing.T) {
 	connectDevice(t, n, "plc", "").retain("a", "b", "c", "d").leave()
 	// The messages may wait 30 s for the state log, and a listing would hurry them. They must count at once.
 	awaitRetainedShare(t, n, "0.8")
+	// While the state log stores a message, that message counts twice. After the listing no such write is left.
+	mustRun(t, "", "mqtt retained")
+	awaitRetainedShare(t, n, "0.8")
 
 	const text = "80 % of the room for retained MQTT messages is in use (4 of 5)"
 	wantExit(t, "status", 0, text)
