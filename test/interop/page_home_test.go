@@ -97,7 +97,7 @@ func TestPage_home(t *testing.T) {
 	b.shows("[data-id=late]", "Cellar climate", "home/freezer")
 	b.shows("#sentence.unwell", "2 devices are dead")
 	b.resize(390, 844)
-	t.Logf("on a phone, %s have %d cards and take %d pixels", b.text("#h-devices"),
+	t.Logf("on a phone, %s have %d tiles and take %d pixels", b.text("#h-devices"),
 		evaluate[int](b, countOf("#lists li")), evaluate[int](b, "document.documentElement.scrollHeight"))
 	b.bothWidths("devices")
 
@@ -148,8 +148,10 @@ func TestPage_home(t *testing.T) {
 
 	b = openBrowser(t, 1000, 844, true)
 	b.open(url)
-	b.click(`[data-id="room:Cellar"] .fold`)
-	b.shows(`[data-id="room:Cellar"]`, "Cellar door", "closed")
+	if os.Getenv("PICTURES") != "" { // Only the whole home has enough devices for folds.
+		b.click(`[data-id="room:Cellar"] .fold`)
+	}
+	b.shows("#lists", "Cellar door", "closed")
 	b.bothWidths("devices-dark")
 	b.open(url + "#topic=mqtt&key=zigbee2mqtt/kitchen_door&range=week")
 	b.shows(".as-state", "Contact", "closed", "open")
