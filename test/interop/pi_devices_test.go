@@ -69,15 +69,15 @@ func exchange(conn net.Conn, request packets.ControlPacket) error {
 // storm is how devices come all at once.
 type storm struct {
 	first, count int
-	// A device gives up after patience, and tries again after about pause. Its first try comes within spread.
-	patience, pause, spread time.Duration
+	// A device gives up after the timeout, and tries again after about the pause. Its first try comes within the spread.
+	timeout, pause, spread time.Duration
 	// sharedUser, if set, is the user of all devices.
 	sharedUser string
 }
 
 // calmly lets devices come that never give up.
 func calmly(first, count int) storm {
-	return storm{first: first, count: count, patience: piTimeout, pause: time.Second, spread: time.Second}
+	return storm{first: first, count: count, timeout: piTimeout, pause: time.Second, spread: time.Second}
 }
 
 // admit returns when all devices of a storm are connected. The caller hangs up.
@@ -118,7 +118,7 @@ func (b piBroker) persist(ctx context.Context, s storm, number int) (net.Conn, e
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		attempt, giveUp := context.WithTimeout(ctx, s.patience)
+		attempt, giveUp := context.WithTimeout(ctx, s.timeout)
 		conn, err := b.signIn(attempt, number, user)
 		giveUp()
 		if err == nil || errors.Is(err, errTurnedAway) {

@@ -48,7 +48,7 @@ func TestPi_aStormOfHandshakesWastesLittleWork(t *testing.T) {
 	oneByOne := (b.spent(t) - before) * devices / sample
 
 	before, began := b.spent(t), time.Now()
-	impatient := storm{count: devices, patience: 4 * time.Second, pause: 10 * time.Second, spread: 2 * time.Second}
+	impatient := storm{count: devices, timeout: 4 * time.Second, pause: 10 * time.Second, spread: 2 * time.Second}
 	defer disconnectAll(b.admit(t, impatient))
 	work := float64(b.spent(t)-before) / float64(oneByOne)
 	t.Logf("%d devices are in after %.0f s, for %.1f times the CPU", devices, time.Since(began).Seconds(), work)

@@ -71,7 +71,7 @@ func (b piBroker) timeComeback(t *testing.T, devices int) time.Duration {
 	b.restart()
 	began := time.Now()
 	disconnectAll(before)
-	back := storm{count: devices, patience: 30 * time.Second, pause: time.Second, spread: time.Second}
+	back := storm{count: devices, timeout: 30 * time.Second, pause: time.Second, spread: time.Second}
 	defer disconnectAll(b.admit(t, back))
 	return time.Since(began)
 }
