@@ -5,6 +5,7 @@ package interop
 import (
 	"crypto/rand"
 	"crypto/rsa"
+	"errors"
 	"testing"
 	"time"
 
@@ -103,5 +104,42 @@ func TestPi_aReturningNodeGetsItsBacklogOnce(t *testing.T) {
 	t.Logf("the node has read %.2f bytes for each byte of its backlog", each)
 	if each > mostBytesEach {
 		t.Errorf("the node has read %.2f bytes for each byte of its backlog, want at most %v", each, mostBytesEach)
+	}
+}
+
+func TestPi_leadershipReturnsAMinuteAfterTheCopy(t *testing.T) {
+	needsPi(t)
+	// The card needs half a minute for the backlog, so a minute from the node's start ends before leastCalm.
+	const records, leastCalm = 1000, 50 * time.Second
+	s := edgedOnPis(t, pi.Three, 3)
+	w := s.writer(t, frames)
+	preferred := 0
+	eventually(t, "all replicas are in sync", func() (err error) {
+		preferred, err = w.leader(t.Context())
+		return err
+	})
+	returning := s.nodes[preferred]
+	returning.kill()
+	s.fill(t, w, records)
+	<-time.After(inSyncLag)
+
+	s.boards[preferred].Limit()
+	returning.launch()
+	returning.awaitCopy(t, w, records*frameSize)
+	copied := time.Now()
+	err := await(piTimeout, func() error {
+		leader, err := w.leader(t.Context())
+		if err == nil && leader != preferred {
+			return errors.New("leadership has not returned")
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	calm := time.Since(copied).Round(time.Second)
+	t.Logf("leadership has returned %v after the copy", calm)
+	if calm < leastCalm {
+		t.Errorf("leadership has returned %v after the copy, want at least %v", calm, leastCalm)
 	}
 }
