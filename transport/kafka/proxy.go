@@ -227,6 +227,9 @@ func (p proxy) follow(ctx context.Context, topic string, partition int32, here f
 			}
 		}
 		if time.Since(began) > leaderRetryTimeout || !progress.Sleep(ctx, leaderRetryPause) {
+			if errors.Is(err, errRelayed) {
+				return record.ErrNoLeader
+			}
 			return err
 		}
 	}

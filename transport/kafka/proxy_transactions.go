@@ -3,7 +3,6 @@ package kafka
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -128,9 +127,5 @@ func (q *call) atLeader(ctx context.Context, tp record.TopicPartition, here func
 	if !q.conn.proxying {
 		return here()
 	}
-	err := proxy{q.conn.s.cfg.Broker, q.conn}.follow(ctx, tp.Topic, tp.Partition, here, there)
-	if errors.Is(err, errRelayed) {
-		return record.ErrNoLeader
-	}
-	return err
+	return proxy{q.conn.s.cfg.Broker, q.conn}.follow(ctx, tp.Topic, tp.Partition, here, there)
 }
