@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -10,6 +11,11 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"edged/client"
 	"edged/record"
@@ -87,11 +93,24 @@ func startDHCPSite(t *testing.T) *dhcpSite {
 // give changes addresses, and waits until the nodes have registered them.
 func (s *dhcpSite) give(t *testing.T, given map[string]string) {
 	t.Helper()
+	s.move(given)
+	s.register(t)
+}
+
+// move changes addresses. The nodes have not noticed that yet.
+func (s *dhcpSite) move(given map[string]string) {
 	s.mu.Lock()
 	s.given = given
 	s.mu.Unlock()
 	for _, n := range s.nodes {
 		n.ports.forwarder.Renew() // No TCP connection outlasts its address.
+	}
+}
+
+// register waits until the nodes have registered their addresses.
+func (s *dhcpSite) register(t *testing.T) {
+	t.Helper()
+	for _, n := range s.nodes {
 		n.wake()
 		await(t, "the new address", func() bool {
 			return n.view.Picture().Node(n.view.Self()).NativeAddr == n.Addrs().Native
@@ -123,6 +142,44 @@ func TestRouter_reachesEveryLeaderAfterTwoNodesSwapAddresses(t *testing.T) {
 		s.writeEveryWay(t)
 		s.give(t, nil) // Each node loses an address that it did not have at its start.
 		s.writeEveryWay(t)
+	})
+}
+
+// Until the nodes have registered their addresses, the leader finds the wrong node at the coordinator's address.
+func TestRelay_aTransactionGoesOnAfterItsNodesSwapAddresses(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		s := startDHCPSite(t)
+		id, epoch, err := kafkaClient(t, s.nodes, kgo.TransactionalID("meter")).ProducerID(within(t))
+		noErrors(t, err)
+		awaitSettled(t, s.nodes)
+		view := s.nodes[0].view
+		coordinator, _ := view.Leader(view.Picture().GroupLog("meter").Group)
+		at := slices.IndexFunc(s.nodes, func(n *testNode) bool { return n.view.Self() == coordinator })
+		leader, third := s.nodes[(at+1)%len(s.nodes)], s.nodes[(at+2)%len(s.nodes)]
+		leadOn(t, s.nodes, "one", leader)
+
+		batch := plainBatch("x")
+		batch.SetProducer(id, epoch, 0)
+		batch.SetTransactional(true)
+		req := &kmsg.ProduceRequest{TransactionID: new("meter"), Topics: []kmsg.ProduceRequestTopic{
+			{Topic: "one", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}},
+		}}
+		// In the Produce of Kafka 4.0, the leader adds the partition at the coordinator.
+		toLeader := kafkaClient(t, []*testNode{leader}, kgo.MaxVersions(kversion.V4_0_0())).SeedBrokers()[0]
+		produce := func() error {
+			resp, err := req.RequestWith(within(t), toLeader)
+			noErrors(t, err)
+			return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+		}
+
+		a, b := s.nodes[at].Addrs().Native, third.Addrs().Native
+		s.move(map[string]string{a: b, b: a})
+		if err := produce(); !errors.Is(err, kerr.NotEnoughReplicas) {
+			t.Fatalf("before the nodes have registered their addresses, the answer is %v", err)
+		}
+		s.register(t)
+		await(t, "the batch is stored", func() bool { return produce() == nil })
 	})
 }
 

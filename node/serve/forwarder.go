@@ -13,6 +13,7 @@ import (
 	"edged/client"
 	"edged/internal/base/late"
 	"edged/metadata"
+	"edged/node/cluster"
 	"edged/partition"
 	"edged/record"
 	"edged/transport/kafka"
@@ -140,11 +141,37 @@ func (e *Elsewhere) ClientAge(ctx context.Context, node record.NodeID, client st
 
 // Relay connects with the Kafka server of another node.
 func (e *Elsewhere) Relay(ctx context.Context, id record.NodeID) (net.Conn, error) {
-	if node := e.srv.View.Picture().Node(id); node != nil {
-		return e.connect(ctx, id, node.NativeAddr)
+	node := e.srv.View.Picture().Node(id)
+	if node == nil {
+		return nil, fmt.Errorf("node %d is not known", id)
 	}
-	return nil, fmt.Errorf("node %d is not known", id)
+	nc, err := e.connect(ctx, id, node.NativeAddr)
+	if err != nil {
+		return nil, err
+	}
+	return &relay{Conn: nc, view: e.srv.View, node: id, addr: node.NativeAddr}, nil
 }
+
+// relay is a connection that its user keeps for a node. It holds only while the node is registered at the dialed
+// address: if DHCP had already given that address away, the relay leads to another node.
+type relay struct {
+	net.Conn
+	view *cluster.View
+	node record.NodeID
+	addr string
+}
+
+// Write fails once the node has registered another address, so that the relay's user dials again.
+func (r *relay) Write(p []byte) (int, error) {
+	node := r.view.Picture().Node(r.node)
+	if node != nil && node.NativeAddr != r.addr {
+		return 0, fmt.Errorf("node %d no longer has the address %s", r.node, r.addr)
+	}
+	return r.Conn.Write(p)
+}
+
+// Underlying implements late.Wrapper.
+func (r *relay) Underlying() net.Conn { return r.Conn }
 
 // Dial connects with the node that has a native address.
 func (e *Elsewhere) Dial(ctx context.Context, addr string) (net.Conn, error) {
