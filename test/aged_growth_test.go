@@ -35,6 +35,11 @@ const (
 
 	topicsPerTenth = 350
 	groupsPerTenth = fullGroups / 10
+
+	// creationTurns is the number of turns in which a site creates a tenth of the topics.
+	creationTurns = 10
+	// shortJobTurns repeats a short job, because Linux counts the node's time in hundredths of a second.
+	shortJobTurns = 3
 )
 
 func skipUnlessAged(t *testing.T) {
@@ -72,46 +77,75 @@ func (s *agedSite) cost(job func()) time.Duration {
 	return s.node.cpu() - before + s.commandCPU
 }
 
-// meanCost repeats a short job, because Linux counts the node's time in hundredths of a second.
-func (s *agedSite) meanCost(job func()) time.Duration {
-	const runs = 3
-	var sum time.Duration
-	for range runs {
-		sum += s.cost(job)
-	}
-	return sum / runs
+// growingSite is a site whose last tenth of topics is created while the site is measured.
+type growingSite struct {
+	*agedSite
+	client *client.Client
+	tenths int // The site ends with so many tenths of the topics and groups.
+	backup string
 }
 
-// siteCosts are the costs that depend on the number of topics and groups.
-type siteCosts struct{ creation, groupList, emptyBackup time.Duration }
-
-// growAndCompare takes a new site to ten tenths of its topics and groups, and compares the last tenth with the first.
-func (s *agedSite) growAndCompare(cl *client.Client) {
-	first := s.grow(cl, 0, 1)
-	last := s.grow(cl, 1, 10)
-	checkGrowth(s.t, "group list, ten times the groups", first.groupList, last.groupList, maxTenfoldGrowth)
-	checkGrowth(s.t, "an empty backup, ten times the topics", first.emptyBackup, last.emptyBackup, maxTenfoldGrowth)
-	checkGrowth(s.t, "350 new topics, at first and up to 3,500", first.creation, last.creation, maxCreationGrowth)
+// startGrowing fills a new site up to the last of its tenths.
+func startGrowing(s *agedSite, cl *client.Client, tenths int) *growingSite {
+	g := &growingSite{agedSite: s, client: cl, tenths: tenths, backup: filepath.Join(s.t.TempDir(), "backup")}
+	g.createTopics(cl, 0, (tenths-1)*topicsPerTenth)
+	g.use(0, tenths-1)
+	return g
 }
 
-// grow adds topics and groups to a site that has some tenths of them, and measures the site at its new size.
-func (s *agedSite) grow(cl *client.Client, fromTenths, toTenths int) (costs siteCosts) {
+// use gives some tenths of the topics their records, and adds as many tenths of the groups.
+func (g *growingSite) use(fromTenths, toTenths int) {
 	topics := toTenths * topicsPerTenth
-	groups := toTenths * groupsPerTenth
-	s.createTopics(cl, fromTenths*topicsPerTenth, topics-topicsPerTenth)
-	costs.creation = s.cost(func() { s.createTopics(cl, topics-topicsPerTenth, topics) })
-	s.writeToTopics(cl, fromTenths*topicsPerTenth, topics)
-	s.abandonGroups(cl, fromTenths*groupsPerTenth, groups, topics)
+	g.writeToTopics(g.client, fromTenths*topicsPerTenth, topics)
+	g.abandonGroups(g.client, fromTenths*groupsPerTenth, toTenths*groupsPerTenth, topics)
+}
 
-	costs.groupList = s.meanCost(func() {
-		if listed := strings.Count(s.edgectl("group", "list"), "dashboard-"); listed != groups {
-			s.t.Errorf("group list has %d groups, want %d", listed, groups)
+// createShare creates one turn's share of the last tenth of the topics.
+func (g *growingSite) createShare(turn int) {
+	const share = topicsPerTenth / creationTurns
+	first := (g.tenths-1)*topicsPerTenth + turn*share
+	g.createTopics(g.client, first, first+share)
+}
+
+func (g *growingSite) listGroups(int) {
+	listed := strings.Count(g.edgectl("group", "list"), "dashboard-")
+	want := g.tenths * groupsPerTenth
+	if listed != want {
+		g.t.Errorf("group list has %d groups, want %d", listed, want)
+	}
+}
+
+func (g *growingSite) backUp(int) { g.edgectl("backup", g.backup) }
+
+// growAndCompare takes a new site to ten tenths of its topics and groups, and compares it with a site of one tenth.
+func (s *agedSite) growAndCompare(cl *client.Client) {
+	large := startGrowing(s, cl, 10)
+	other := startJunkSite(s.t, "")
+	small := startGrowing(other, newClient(s.t, other.node), 1)
+
+	// The sites take turns, because on a shared machine the same job can cost twice as much a minute later.
+	costs := func(turns int, job func(g *growingSite, turn int)) (ofSmall, ofLarge time.Duration) {
+		for turn := range turns {
+			ofSmall += small.cost(func() { job(small, turn) })
+			ofLarge += large.cost(func() { job(large, turn) })
 		}
-	})
-	backup := filepath.Join(s.t.TempDir(), "backup")
-	s.edgectl("backup", backup)
-	costs.emptyBackup = s.meanCost(func() { s.edgectl("backup", backup) })
-	return costs
+		return ofSmall, ofLarge
+	}
+	checkShortJob := func(what string, job func(g *growingSite, turn int)) {
+		ofSmall, ofLarge := costs(shortJobTurns, job)
+		checkGrowth(s.t, what, ofSmall/shortJobTurns, ofLarge/shortJobTurns, maxTenfoldGrowth)
+	}
+
+	ofSmall, ofLarge := costs(creationTurns, (*growingSite).createShare)
+	checkGrowth(s.t, "350 new topics, at first and up to 3,500", ofSmall, ofLarge, maxCreationGrowth)
+
+	for _, g := range []*growingSite{small, large} {
+		g.use(g.tenths-1, g.tenths)
+		g.edgectl("backup", g.backup)
+	}
+	checkShortJob("group list, ten times the groups", (*growingSite).listGroups)
+	checkShortJob("an empty backup, ten times the topics", (*growingSite).backUp)
+	small.node.stop()
 }
 
 func TestAged_waitingSessionsCostLittle(t *testing.T) {
