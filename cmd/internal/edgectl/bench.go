@@ -60,6 +60,13 @@ func (b benchResult) print(c *cli.Context) error {
 	return err
 }
 
+// isWorthPrinting reports whether a bench that has ended with err has a result. That is so if nothing has failed, or if
+// a signal has stopped the bench after its first record. The command still ends with err then.
+func (b benchResult) isWorthPrinting(c *cli.Context, err error) bool {
+	isInterrupted := c.Context.Err() != nil
+	return err == nil || (isInterrupted && b.Records > 0)
+}
+
 func newResult(records, bytes int64, took time.Duration) benchResult {
 	s := max(took.Seconds(), 1e-9)
 	return benchResult{Records: records, Bytes: bytes, Seconds: s, RecordsPerSec: float64(records) / s, BytesPerSec: float64(bytes) / s}
@@ -87,12 +94,11 @@ func benchProduce(c *cli.Context) error {
 			b.value[i] = byte(rand.Uint32())
 		}
 		err := errors.Join(b.produce(records, rate), p.Close())
-		if err != nil {
+		res := b.result()
+		if !res.isWorthPrinting(c, err) {
 			return explained(c.Context, cl, err)
 		}
-		res := newResult(records, records*size, b.took)
-		res.P50, res.P99, res.Max = b.delays.quantile(0.5), b.delays.quantile(0.99), b.delays.max()
-		return res.print(c)
+		return errors.Join(res.print(c), err)
 	})
 }
 
@@ -105,12 +111,13 @@ type bench struct {
 	took  time.Duration
 
 	mu     sync.Mutex
-	delays delays
+	delays delays // of the acknowledged records
 	failed error // the first failure
 }
 
 func (b *bench) produce(records int64, rate float64) error {
 	start := time.Now()
+	defer func() { b.took = time.Since(start) }()
 	for i := range records {
 		if rate > 0 && !progress.Sleep(b.c.Context, time.Duration(float64(i)/rate*float64(time.Second))-time.Since(start)) {
 			return errInterrupted
@@ -127,17 +134,27 @@ func (b *bench) produce(records int64, rate float64) error {
 		}
 	}
 	err := b.p.Flush(b.c.Context)
-	b.took = time.Since(start)
 	return errors.Join(err, b.failure())
 }
 
 func (b *bench) done(sent time.Time, a client.Ack) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if a.Err != nil && b.failed == nil {
+	if a.Err == nil {
+		b.delays.add(time.Since(sent))
+	} else if b.failed == nil {
 		b.failed = notProduced(a)
 	}
-	b.delays.add(time.Since(sent))
+}
+
+// result covers the records that were acknowledged.
+func (b *bench) result() benchResult {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	records := b.delays.count()
+	res := newResult(records, records*int64(len(b.value)), b.took)
+	res.P50, res.P99, res.Max = b.delays.quantile(0.5), b.delays.quantile(0.99), b.delays.max()
+	return res
 }
 
 func (b *bench) failure() error {
@@ -168,12 +185,16 @@ func upper(bucket int) float64 {
 	return float64(uint64(bucket%8+9)<<n) / 1000
 }
 
-// quantile returns a delay in ms that the share q of all delays does not exceed.
-func (d *delays) quantile(q float64) float64 {
-	var all, seen int64
+func (d *delays) count() (all int64) {
 	for _, n := range d.counts {
 		all += n
 	}
+	return all
+}
+
+// quantile returns a delay in ms that the share q of all delays does not exceed.
+func (d *delays) quantile(q float64) float64 {
+	all, seen := d.count(), int64(0)
 	for i, n := range d.counts {
 		if seen += n; n > 0 && float64(seen) >= q*float64(all) {
 			return upper(i)
@@ -220,10 +241,11 @@ func benchConsume(c *cli.Context) error {
 			}
 		}
 		res := newResult(records, bytes, time.Since(start))
-		if err := errors.Join(err, co.Close()); err != nil {
+		err = errors.Join(err, co.Close())
+		if !res.isWorthPrinting(c, err) {
 			return err
 		}
-		return res.print(c)
+		return errors.Join(res.print(c), err)
 	})
 }
 
