@@ -66,8 +66,8 @@ test-pi: ## run storms of sign-ins, frames and a copy on simulated Pis (root)
 	cd test/interop && PI=1 $(TEST) -count=1 -v -timeout $(TIMEOUT) -run '^TestPi_' .
 
 .PHONY: bench-pi
-bench-pi: ## measure edged and its peers on simulated Pis (PART=oneNode, returningNode, mqtt or sizes; SHORT=1 for one round; root)
-	cd test/interop && PI=1 SHORT="$(SHORT)" $(TEST) -count=1 -v -timeout 60m -run '^TestPiBench_$(PART)' .
+bench-pi: ## measure edged and its peers on simulated Pis (PART=oneNode, returningNode, mqtt or sizes; SHORT=1 for one round; BEFORE=COMMIT adds a column; root)
+	cd test/interop && PI=1 SHORT="$(SHORT)" BEFORE="$(BEFORE)" $(TEST) -count=1 -v -timeout 75m -run '^TestPiBench_$(PART)' .
 
 .PHONY: interop-kafka
 interop-kafka: ## compare edged's answers with those of Apache Kafka (Java 17, Maven)

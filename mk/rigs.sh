@@ -101,7 +101,7 @@ rig_pis() {
 rig_bench_pi() {
 	need_cards
 	need java:default-jdk-headless mvn:maven
-	make bench-pi
+	make bench-pi BEFORE="$(awk 'END { print $2 }' test/kit/released/list.txt)" # This is the last release.
 }
 
 rig_upgrades() {

@@ -33,6 +33,8 @@ type piBroker struct {
 	restart func()
 }
 
+func (b piBroker) column() string { return b.name }
+
 func (b piBroker) spent(t *testing.T) time.Duration { return pi.CPUTime(t, b.pid()) }
 
 // devicePassword is the password of each device.
@@ -92,19 +94,19 @@ func newBrokerLock(t *testing.T, key crypto.Signer, users int) *brokerLock {
 	}
 }
 
-// edgedBroker starts a single node. With a lock, the node imports mosquitto's users.
-func edgedBroker(t *testing.T, model pi.Model, lock *brokerLock) piBroker {
+// broker starts a single node. With a lock, the node imports mosquitto's users.
+func (build edgedBuild) broker(t *testing.T, model pi.Model, lock *brokerLock) piBroker {
 	board := pi.New(t, model)
 	n := startNodes(t, 1, func(i int, n *node) {
 		withMQTT(t)(i, n)
-		n.program, n.dir = edgedAsOnBoard(t, model), board.Dir
+		n.program, n.dir = build.asOnBoard(t, model), board.Dir
 		if lock != nil {
 			// startNodes names nodes to join, and those would need certificates of their own if TLS were required.
 			n.args = []string{"--tls-server-cert", lock.cert, "--tls-server-key", lock.key, "--tls-require", "none"}
 		}
 	}).nodes[0]
 	board.Admit(n.proc.PID())
-	b := piBroker{name: "edged", addr: n.mqtt, board: board, pid: func() int { return n.proc.PID() }}
+	b := piBroker{name: build.name, addr: n.mqtt, board: board, pid: func() int { return n.proc.PID() }}
 	b.restart = func() {
 		stopGracefully(t, n.proc)
 		n.launch(t)

@@ -17,7 +17,7 @@ import (
 func TestPi_devicesThatShareAnImportedUserAllGetIn(t *testing.T) {
 	needsPi(t)
 	const users, devicesEach = 5, 20
-	b := edgedBroker(t, pi.Three, newBrokerLock(t, newP256Key(t), users))
+	b := thisBuild(t).broker(t, pi.Three, newBrokerLock(t, newP256Key(t), users))
 	b.board.Limit()
 	for i := range users {
 		together := calmly(i*devicesEach, devicesEach)
@@ -34,7 +34,7 @@ func TestPi_aStormOfHandshakesWastesLittleWork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := edgedBroker(t, pi.ZeroW, newBrokerLock(t, key, devices+sample))
+	b := thisBuild(t).broker(t, pi.ZeroW, newBrokerLock(t, key, devices+sample))
 	disconnectAll(b.admit(t, calmly(0, devices+sample))) // The first sign-in renews an imported key.
 	b.restart()
 	disconnectAll(b.admit(t, calmly(0, 1)))
@@ -61,12 +61,12 @@ func TestPi_aStormOfHandshakesWastesLittleWork(t *testing.T) {
 func TestPi_framesByMQTTGetAboutTheRateOfKafkasPort(t *testing.T) {
 	needsPi(t)
 	const leastShare, inFlight = 0.7, piWindow / frameSize
-	s := edgedOnPis(t, pi.Three, 1)
+	s := thisBuild(t).onPis(t, pi.Three, 1)
 	w := s.writer(t, frames)
 	s.limit()
 	byKafka := s.limitedTurn(t, w).rate
 
-	b := edgedBroker(t, pi.Three, nil)
+	b := thisBuild(t).broker(t, pi.Three, nil)
 	camera := b.newCrowd(t, 1, 0, 1)
 	defer camera.close()
 	camera.introduce()
@@ -87,7 +87,7 @@ func TestPi_framesByMQTTGetAboutTheRateOfKafkasPort(t *testing.T) {
 func TestPi_aReturningNodeGetsItsBacklogOnce(t *testing.T) {
 	needsPi(t)
 	const partitions, records, mostBytesEach = 36, 600, 1.3
-	s := edgedOnPis(t, pi.Three, 3)
+	s := thisBuild(t).onPis(t, pi.Three, 3)
 	w := s.writer(t, peerLoad{size: frameSize, partitions: partitions})
 	s.fill(t, w, partitions)
 	returning := s.nodes[2]
@@ -111,7 +111,7 @@ func TestPi_leadershipReturnsAMinuteAfterTheCopy(t *testing.T) {
 	needsPi(t)
 	// The card needs half a minute for the backlog, so a minute from the node's start ends before leastCalm.
 	const records, leastCalm = 1000, 50 * time.Second
-	s := edgedOnPis(t, pi.Three, 3)
+	s := thisBuild(t).onPis(t, pi.Three, 3)
 	w := s.writer(t, frames)
 	preferred := 0
 	eventually(t, "all replicas are in sync", func() (err error) {

@@ -16,8 +16,9 @@ import (
 // TestPiBench_mqtt measures edged and mosquitto, each on a simulated Pi 3 of its own.
 func TestPiBench_mqtt(t *testing.T) {
 	needsPi(t)
-	fmt.Print("\n| one Pi 3, MQTT | edged | mosquitto |\n|---|---|---|\n")
-	open := []piBroker{edgedBroker(t, pi.Three, nil), mosquittoBroker(t, pi.Three, nil)}
+	builds := comparedBuilds(t)
+	open := brokersOnPis(t, builds, nil)
+	printPiHead("one Pi 3, MQTT", open)
 	for qos := range byte(2) {
 		title := fmt.Sprintf("20 messages a second with QoS %d: %% of the board's CPU", qos)
 		printPiRow(title, "%.1f", open, func(b piBroker) float64 { return b.percentAtTwenty(t, qos) })
@@ -25,9 +26,18 @@ func TestPiBench_mqtt(t *testing.T) {
 
 	const devices = 1000
 	lock := newBrokerLock(t, newP256Key(t), devices)
-	locked := []piBroker{edgedBroker(t, pi.Three, lock), mosquittoBroker(t, pi.Three, lock)}
+	locked := brokersOnPis(t, builds, lock)
 	title := fmt.Sprintf("%d TLS devices are back after a restart: seconds", devices)
 	printPiRow(title, "%.1f", locked, func(b piBroker) float64 { return b.timeComeback(t, devices).Seconds() })
+}
+
+// brokersOnPis starts the builds and mosquitto on Pi 3s.
+func brokersOnPis(t *testing.T, builds []edgedBuild, lock *brokerLock) []piBroker {
+	var brokers []piBroker
+	for _, build := range builds {
+		brokers = append(brokers, build.broker(t, pi.Three, lock))
+	}
+	return append(brokers, mosquittoBroker(t, pi.Three, lock))
 }
 
 func newP256Key(t *testing.T) *ecdsa.PrivateKey {

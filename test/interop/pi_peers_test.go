@@ -36,8 +36,6 @@ var (
 	kibStream   = peerLoad{size: 1 << 10, partitions: 1}
 )
 
-const piPeersHead = "\n| %s | edged | Kafka | NATS |\n|---|---|---|---|\n"
-
 // TestPiBench_oneNode measures a single node of edged, Kafka and NATS, each on a simulated Pi 3 of its own.
 func TestPiBench_oneNode(t *testing.T) {
 	needsPi(t)
@@ -45,7 +43,7 @@ func TestPiBench_oneNode(t *testing.T) {
 	for _, s := range systems {
 		s.warmUp(t)
 	}
-	fmt.Printf(piPeersHead, "one Pi 3")
+	printPiHead("one Pi 3", systems)
 	printPiRow("cold read: MB a second", "%.1f", systems, func(s piSystem) float64 { return s.readCold(t) })
 	for _, l := range []peerLoad{oneInFlight, smallStream, kibStream} {
 		rate := rateOf(t, systems, l)
@@ -138,7 +136,7 @@ func (s piSystem) readCold(t *testing.T) float64 {
 func TestPiBench_returningNode(t *testing.T) {
 	needsPi(t)
 	systems := peersOnPis(t, natsServer(t), 3)
-	fmt.Printf(piPeersHead, "three Pi 3s")
+	printPiHead("three Pi 3s", systems)
 	title := fmt.Sprintf("a node starts, and copies the %.0f MB that it has missed: seconds", backlogMB)
 	printPiRow(title, "%.1f", systems, func(s piSystem) float64 { return s.timeReturn(t).Seconds() })
 }

@@ -25,7 +25,7 @@ func TestPiBench_sizes(t *testing.T) {
 	fmt.Print("\n| board | memory-limit | devices | messages a second | MB a second |\n|---|---|---|---|---|\n")
 	for _, model := range []pi.Model{pi.ZeroW, pi.Zero2, pi.Three, pi.Four} {
 		t.Run(model.Name, func(t *testing.T) {
-			b := edgedBroker(t, model, nil)
+			b := thisBuild(t).broker(t, model, nil)
 			const siteDevices, secondsPerMinute = 100, 60
 			rate := lastStep(rateSteps, func(rate int) bool { return b.carries(t, siteDevices, float64(rate)) })
 			devices := lastStep(deviceSteps, func(n int) bool {
@@ -77,7 +77,7 @@ func (b piBroker) hasRoomFor(t *testing.T, clients int) bool {
 
 // framesCarried returns the frames a second that a node takes by Kafka's protocol, with half of its CPU to spare.
 func framesCarried(t *testing.T, model pi.Model) float64 {
-	s := edgedOnPis(t, model, 1)
+	s := thisBuild(t).onPis(t, model, 1)
 	w := s.writer(t, frames)
 	s.limit()
 	s.limitedTurn(t, w) // The first turn fills the store's memory.

@@ -46,10 +46,24 @@ func asOnBoard(t *testing.T, model pi.Model, program, prepare string) string {
 	return script
 }
 
-// edgedAsOnBoard starts edged with the model's memory, and with the timer slack of its systemd unit.
-func edgedAsOnBoard(t *testing.T, model pi.Model) string {
+// edgedBuild is a program of edged, with the name of its column in the tables.
+type edgedBuild struct{ name, program string }
+
+func thisBuild(t *testing.T) edgedBuild { return edgedBuild{name: "edged", program: edged(t)} }
+
+// comparedBuilds returns the edged under test, and after it that of the commit BEFORE, if that is set.
+func comparedBuilds(t *testing.T) []edgedBuild {
+	builds := []edgedBuild{thisBuild(t)}
+	if commit := os.Getenv("BEFORE"); commit != "" {
+		builds = append(builds, edgedBuild{name: commit, program: filepath.Join(buildCommit(t, commit), "edged")})
+	}
+	return builds
+}
+
+// asOnBoard starts edged with the model's memory, and with the timer slack of its systemd unit.
+func (b edgedBuild) asOnBoard(t *testing.T, model pi.Model) string {
 	prepare := "echo 500000 >/proc/$$/timerslack_ns; export EDGED_MEMORY_LIMIT=" + model.MemoryLimit
-	return asOnBoard(t, model, edged(t), prepare)
+	return asOnBoard(t, model, b.program, prepare)
 }
 
 // piSystem is a system whose nodes each have a board. The boards are not yet limited when the system is returned.
@@ -71,20 +85,26 @@ func (s *shelf) carry(system peerSystem) piSystem {
 	return piSystem{peerSystem: system, boards: s.boards}
 }
 
-func edgedOnPis(t *testing.T, model pi.Model, nodes int) piSystem {
+func (b edgedBuild) onPis(t *testing.T, model pi.Model, nodes int) piSystem {
 	s := &shelf{t: t, model: model}
-	return s.carry(edgedPeerIn(t, s.newDir, edgedAsOnBoard(t, model), nodes, true))
+	system := edgedPeerIn(t, s.newDir, b.asOnBoard(t, model), nodes, true)
+	system.name = b.name
+	return s.carry(system)
 }
+
+func (s piSystem) column() string { return s.name }
 
 // peersOnPis starts edged, Kafka and NATS on Pi 3s. All three sync each record before they acknowledge it.
 func peersOnPis(t *testing.T, nats string, nodes int) []piSystem {
 	forKafka, forNATS := &shelf{t: t, model: pi.Three}, &shelf{t: t, model: pi.Three}
 	kafka, _ := kafkaPeersIn(t, forKafka.newDir, nodes)
-	return []piSystem{
-		edgedOnPis(t, pi.Three, nodes),
-		forKafka.carry(kafka),
-		forNATS.carry(natsPeerIn(t, forNATS.newDir, asOnBoard(t, pi.Three, nats, ""), nodes, true)),
+	var systems []piSystem
+	for _, build := range comparedBuilds(t) {
+		systems = append(systems, build.onPis(t, pi.Three, nodes))
 	}
+	return append(systems,
+		forKafka.carry(kafka),
+		forNATS.carry(natsPeerIn(t, forNATS.newDir, asOnBoard(t, pi.Three, nats, ""), nodes, true)))
 }
 
 func (s piSystem) limit() {
@@ -174,6 +194,15 @@ func paced(perSecond float64, lasts time.Duration) func(sent int) bool {
 }
 
 func medianOf(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+
+// printPiHead begins a table that has a column for each system.
+func printPiHead[S interface{ column() string }](title string, systems []S) {
+	head := "| " + title + " |"
+	for _, s := range systems {
+		head += " " + s.column() + " |"
+	}
+	fmt.Printf("\n%s\n|---|%s\n", head, strings.Repeat("---|", len(systems)))
+}
 
 // printPiRow measures the systems in turns, and prints a row with the median and the range of each.
 func printPiRow[S any](title, format string, systems []S, measure func(S) float64) {
