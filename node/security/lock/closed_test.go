@@ -36,6 +36,14 @@ func TestOpen_namesTheInternetOnlyIfOpenToIncludesIt(t *testing.T) {
 	}
 }
 
+// "all" is a value of open-to, and includes the internet.
+func TestReport_callsNoPortOpenToAllThatIsOpenToTheLAN(t *testing.T) {
+	rows := Cluster{Nodes: []Node{nodeOpenTo("lan")}}.Report().Rows
+	if len(rows) == 0 || rows[0].Requires != "open, no credential" {
+		t.Errorf("the rows are %q", rows)
+	}
+}
+
 func TestReport_warnsOfNodesWhoseOpenToDiffersWhileItHasAnEffect(t *testing.T) {
 	c := Cluster{Nodes: []Node{nodeOpenTo("lan"), nodeOpenTo("all")}}
 	c.Nodes[1].Name = "pi2"

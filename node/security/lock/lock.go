@@ -92,9 +92,9 @@ func (p Port) requires() string {
 	}
 	switch {
 	case len(words) == 0:
-		return "open to all"
+		return "open, no credential"
 	case p.isOpen():
-		return "TLS, open to all"
+		return "TLS, open, no credential"
 	}
 	return strings.Join(words, ", ")
 }
