@@ -41,7 +41,8 @@ upgrade() {
 	if ! edged --help-all | grep -q -e --open-to; then
 		said=$(unattended install /kit/new.deb 2>&1)
 		expect "an open node is not replaced" "$? $(show MainPID) $said" "100 $pid *EDGED_OPEN_TO=lan*"
-		type_in < <(sed -n 's/^  \(.*sudo .*\)/\1/p' <<<"$said")
+		# apt runs dpkg in a terminal of its own, whose lines end with a carriage return.
+		type_in < <(tr -d '\r' <<<"$said" | sed -n 's/^  \(.*sudo .*\)/\1/p')
 	fi
 	succeeds "an unattended upgrade" unattended install /kit/new.deb
 	edged version
