@@ -190,7 +190,8 @@ func (d *dataFiles) compress(e *Entry) []byte {
 	case d.skip > 0:
 		d.skip--
 	default:
-		b = s2.Encode(b[:cap(b)], e.Data)
+		//lint:ignore SA1019 S2 is the stored format, and the last release cannot read its successor.
+		b = s2.Encode(b[:cap(b)], e.Data) //nolint:staticcheck // The line above has the reason.
 		shrunk = len(b) <= len(e.Data)/8*7
 		d.backoff = min(2*d.backoff+1, maxCompressBackoff)
 		if shrunk {

@@ -58,7 +58,8 @@ func (e *estimator) largeSize(b record.Batch) int {
 		e.skip--
 		return len(b)
 	}
-	e.scratch = s2.Encode(e.scratch[:cap(e.scratch)], b)
+	//lint:ignore SA1019 The estimate must compress as the store does.
+	e.scratch = s2.Encode(e.scratch[:cap(e.scratch)], b) //nolint:staticcheck // The line above has the reason.
 	if shrinks(len(b), len(e.scratch)) {
 		e.backoff = 0
 		return len(e.scratch)

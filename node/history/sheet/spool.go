@@ -44,7 +44,9 @@ func (p *Spool) Add(timestamp int64, key, value []byte) {
 		p.open = append(binary.AppendVarint(p.open, size), b...)
 	}
 	if len(p.open) >= spoolBlock {
-		block := append([]byte(nil), s2.EncodeBetter(nil, p.open)...) // without the encoder's spare room
+		//lint:ignore SA1019 The store needs S2 anyway, so the program gets no second compressor.
+		packed := s2.EncodeBetter(nil, p.open)  //nolint:staticcheck // The line above has the reason.
+		block := append([]byte(nil), packed...) // without the encoder's spare room
 		p.blocks, p.bytes, p.open = append(p.blocks, block), p.bytes+len(block), p.open[:0]
 	}
 }
