@@ -112,7 +112,7 @@ type bench struct {
 
 	mu     sync.Mutex
 	delays delays // of the acknowledged records
-	failed error // the first failure
+	failed error  // the first failure
 }
 
 func (b *bench) produce(records int64, rate float64) error {
