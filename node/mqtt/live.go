@@ -56,6 +56,7 @@ func (c *conn) tryLive(p *mqttsession.Publish) (done bool, err error) {
 		return false, nil
 	}
 	if p.Retain {
+		c.awaitValueElsewhere(p)
 		c.reserveLive(p)
 	}
 	c.lock()

@@ -152,6 +152,11 @@ func (h *hub) refresh(ctx context.Context, t *topic, limit int64) error {
 	if t.mapped && old != nil {
 		signal(h.srv.state.wake) // New partitions need marks.
 	}
+	if movesTopics := t.mapped && old != nil && old.partitions > 0; movesTopics {
+		// A retained value that reached the state log late would replace a newer one from the topic's next log.
+		h.srv.retainer.hurry()
+		h.srv.appender.flush(t.name)
+	}
 	return nil
 }
 
