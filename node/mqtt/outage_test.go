@@ -69,6 +69,27 @@ func TestProvisional_anOlderWillThatIsNotRetainedKeepsItsQoS(t *testing.T) {
 	})
 }
 
+// A client connects with a clean session to be rid of its queue. It must not find that queue again afterwards.
+func TestProvisional_aCleanSessionThatCannotDiscardTheOlderOneIsRefused(t *testing.T) {
+	inLiveWorld(t, 1, func(w *liveWorld) {
+		_ = w.connect(0, "relay", "clean=no").nc.Close()
+		_ = w.connect(0, "brief", "version=5", "expiry=2").nc.Close()
+		time.Sleep(time.Second)
+		w.change(func() { w.nodes[0].log.full = true })
+		time.Sleep(5 * time.Second)
+
+		relay := w.dial(0)
+		relay.says(t, "relay", "connect")
+		w.expect(relay, "closed")
+		w.connect(0, "brief") // Its session has expired.
+
+		w.change(func() { w.nodes[0].log.full = false })
+		time.Sleep(5 * time.Second)
+		w.connect(0, "relay")
+		w.connect(0, "relay", "clean=no") // The helper expects that no session is present.
+	})
+}
+
 // The record of the old connection's end hangs, and lands with its will after the outage.
 func TestProvisional_anOlderWillIsNotRepeated(t *testing.T) {
 	inLiveWorld(t, 1, func(w *liveWorld) {

@@ -34,7 +34,8 @@ var (
 	errReconnect   = errors.New("sessions can be stored again; connect again")
 )
 
-// acquireOrProvisional is acquire. In an outage it accepts a clean session provisionally, and refuses any other.
+// acquireOrProvisional is acquire. In an outage it accepts a clean session provisionally, and refuses any other. It also
+// refuses a clean session that has to discard a persistent one, because the client's next connection could resume that.
 func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (mqttstate.StoredSession, error) {
 	srv, none := c.srv, mqttstate.StoredSession{Claim: mqttstate.Claim{Clean: true}}
 	healthy, cancel := srv.untilOutage(ctx, statePartition)
@@ -51,10 +52,18 @@ func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (mqttstate.
 	switch outage := cmp.Or(context.Cause(healthy), srv.outage(statePartition)); {
 	case outage == nil || ctx.Err() != nil:
 		return none, err
-	case !clean || c.s.Persistent() || !srv.liveEnabled():
+	case !clean || c.s.Persistent() || !srv.liveEnabled() || srv.hub.hasPersistentSession(c.s.ID):
 		return none, errors.New("sessions cannot be stored now: " + outage.Error())
 	}
 	return none, c.beginProvisional(ctx)
+}
+
+// hasPersistentSession reports whether this node knows of a session that the client could resume.
+func (h *hub) hasPersistentSession(id string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	e := h.table.Session(id)
+	return e != nil && e.Expiry > 0 && !e.Expired(time.Now(), h.srv.cfg.Clock())
 }
 
 func (c *conn) beginProvisional(ctx context.Context) error {
