@@ -36,6 +36,8 @@ func TestStories(t *testing.T) {
 		seeds = append(seeds, 6287) // a session moves to a node that holds a copy
 		seeds = append(seeds, 1426) // A start reads two values of one topic from two partitions.
 		seeds = append(seeds, 1202) // A message is held within the millisecond after its subscriber has resumed.
+		seeds = append(seeds, 258)  // A retained value is under way while its topic moves to a new partition.
+		seeds = append(seeds, 2487) // A node that is cut off is asked to discard a persistent session.
 	}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

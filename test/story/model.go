@@ -266,6 +266,8 @@ func (h *history) precedes(x, y *message) bool {
 		return false
 	case h.live(y) && h.during(h.origin(x), max(h.origin(y), y.first().on.acked), Outage), x.will && h.live(x):
 		return false // it does not wait for a log that is away
+	case x.will && !x.retain && h.provisional(y.first().on):
+		return false // The will waits for the state log. The node then makes the client connect again.
 	case h.liberties.OrderPerQoS && x.qos != y.qos, h.liberties.ForwardsAtRelease && x.qos == 2 && y.will:
 		return false
 	case x.will, !y.will && (x.accepted < never || x.last().on == y.last().on):
