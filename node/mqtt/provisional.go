@@ -52,8 +52,10 @@ func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (mqttstate.
 	switch outage := cmp.Or(context.Cause(healthy), srv.outage(statePartition)); {
 	case outage == nil || ctx.Err() != nil:
 		return none, err
-	case !clean || c.s.Persistent() || !srv.liveEnabled() || srv.hub.hasPersistentSession(c.s.ID):
+	case !clean || c.s.Persistent() || !srv.liveEnabled():
 		return none, errors.New("sessions cannot be stored now: " + outage.Error())
+	case srv.hub.hasPersistentSession(c.s.ID):
+		return none, errors.New("the client id has a persistent session, which cannot be discarded now: " + outage.Error())
 	}
 	return none, c.beginProvisional(ctx)
 }
