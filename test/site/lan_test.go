@@ -23,7 +23,10 @@ const ownNetwork = "EDGED_SITE_OWN_NETWORK"
 
 // runInOwnNetwork runs the tests in a process with a network namespace of its own, and returns their exit code.
 func runInOwnNetwork() int {
-	cmd := exec.Command("sh", slices.Concat([]string{"-ec", `ip link set lo up; exec "$@"`, "sh"}, os.Args)...)
+	// A cable may outlast its story, and has only an IPv6 address. The C library then resolves no IPv4 address for kcat,
+	// unless the namespace has one beside 127.0.0.1.
+	const prepare = `ip link set lo up; ip address add 127.0.0.2/8 dev lo; exec "$@"`
+	cmd := exec.Command("sh", slices.Concat([]string{"-ec", prepare, "sh"}, os.Args)...)
 	cmd.Env = append(os.Environ(), ownNetwork+"=1")
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
