@@ -14,6 +14,7 @@ import (
 
 	"edged/internal/admin"
 	"edged/internal/finding"
+	"edged/node/mqtt/roster"
 	"edged/node/security/pairing"
 	"edged/node/security/userbatch"
 	"edged/record"
@@ -332,7 +333,9 @@ func (b *fakeBroker) AdminHandlers() []admin.Handler {
 	keepAuthority := func(context.Context, pairing.ReplaceRequest) (pairing.Replaced, error) {
 		return pairing.Replaced{}, nil
 	}
+	noClients := func(context.Context, roster.Request) (roster.Listing, error) { return roster.Listing{}, nil }
 	return []admin.Handler{
+		roster.List.Handle(noClients),
 		userbatch.Add.Handle(b.addUsers), pairing.PlanReplace.Handle(noLockout), pairing.Replace.Handle(keepAuthority),
 	}
 }
