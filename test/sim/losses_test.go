@@ -17,7 +17,7 @@ const lawLoss = "no loss is silent, and none is counted twice (law 16)"
 func TestLosses_addUpToWhatRetentionDeleted(t *testing.T) {
 	dated := func(w *world) {
 		w.quiet = true
-		w.clock.ahead.Add(int64(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC).Sub(w.clock.now())))
+		w.clock.setTrue()
 	}
 	runSeeds(t, []uint64{0}, profile{nodes: []int{3}, steps: 1, pause: time.Second, before: dated, actions: []action{{1, loseRecords}}})
 }

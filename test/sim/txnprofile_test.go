@@ -69,6 +69,7 @@ func withTransactions(w *world) {
 	if w.proxied = w.chance(3); w.chance(2) {
 		return
 	}
+	w.clock.setTrue() // Otherwise each leader holds its records back for minutes, and forwards none during the faults.
 	listen := func(string, string) (net.Listener, error) { return w.net.Host(upstreamHost).Listen(9092) }
 	var err error
 	if w.txns.upstream, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.ListenFn(listen), kfake.SeedTopics(2, ledgerTopic)); err != nil {

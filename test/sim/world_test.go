@@ -97,6 +97,11 @@ type wall struct{ ahead atomic.Int64 }
 
 func (c *wall) now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
+// setTrue sets the clock to a day that the nodes can trust. A run begins in the year 2000.
+func (c *wall) setTrue() {
+	c.ahead.Store(int64(time.Until(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC))))
+}
+
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), began: time.Now(), net: memnet.New(), story: newStory(), stop: make(chan struct{}), liveWithin: liveWithin}
 	w.net.SetRand(rand.New(rand.NewPCG(seed, 2)))
