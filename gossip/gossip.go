@@ -204,6 +204,10 @@ func (g *Gossip) Twins() []Member { return g.members.twins() }
 // Events is signalled when members or leaders have changed.
 func (g *Gossip) Events() <-chan struct{} { return g.events }
 
+// TakeLeadersOf opens the table of leaders for a cluster that SetMeta has yet to announce. Before that, the table drops
+// all that it gets.
+func (g *Gossip) TakeLeadersOf(cluster record.ClusterID) { g.leaders.setCluster(cluster) }
+
 // PublishLeaders spreads who leads groups that this node has a replica of. What is not newer
 // than what is known already is left out, and all of it while this node is in no cluster.
 func (g *Gossip) PublishLeaders(ls []Leader) { g.leaders.publish(ls, retransmits(g.members.count())) }
