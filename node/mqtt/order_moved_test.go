@@ -36,7 +36,8 @@ func afterEachMove(t *testing.T, pause time.Duration, test func(*liveWorld)) {
 	for name, move := range moves {
 		for node := range 2 {
 			for _, qos := range []string{"qos=0", "qos=1"} {
-				t.Run(fmt.Sprintf("old value with %s at node %d, log %s %v ago", qos, node, name, pause), func(t *testing.T) {
+				title := fmt.Sprintf("old value with %s at node %d, log %s %v ago", qos, node, name, pause)
+				t.Run(title, func(t *testing.T) {
 					inLiveWorld(t, 3, func(w *liveWorld) {
 						w.retainTwice(node, qos)
 						move(w.fakeWorld)

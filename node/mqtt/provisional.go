@@ -55,7 +55,7 @@ func (c *conn) acquireOrProvisional(ctx context.Context, clean bool) (mqttstate.
 	case !clean || c.s.Persistent() || !srv.liveEnabled():
 		return none, errors.New("sessions cannot be stored now: " + outage.Error())
 	case srv.hub.hasPersistentSession(c.s.ID):
-		return none, errors.New("the client id has a persistent session, which cannot be discarded now: " + outage.Error())
+		return none, errors.New("the persistent session of this client id cannot be discarded now: " + outage.Error())
 	}
 	return none, c.beginProvisional(ctx)
 }
