@@ -20,7 +20,7 @@ func (d slowToMeasure) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 }
 
 // A sole replica wins its election at once. If the other nodes kept its old epoch, they would give that to Kafka clients,
-// and the leader would refuse those for good.
+// and the leader would refuse those until the next election.
 func TestStart_otherNodesLearnOfAnElectionDuringTheStart(t *testing.T) {
 	testrun.SkipIn(t, testrun.Quick, "starts nodes in real time")
 	t.Parallel()
