@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"edged/test/kit/testrun"
 	"edged/transport"
 )
 
@@ -40,7 +41,8 @@ func TestStateOf_seesACloseBehindUnreadBytes(t *testing.T) {
 		}
 		must(client.Close())
 		await(func(s State) bool { return s.Closed })
-		if network == "tcp" {
+		// QEMU passes on only the first four bytes of TCP_INFO, which have the state but none of the times.
+		if tellsTimes := network == "tcp" && !testrun.In(testrun.Emulated); tellsTimes {
 			await(func(s State) bool { return min(s.SinceArrived, s.SinceSent) > 20*time.Millisecond })
 		}
 		must(raw.Close())
