@@ -134,3 +134,23 @@ func TestLedger_keepsRoomForNodes(t *testing.T) {
 		t.Errorf("%d certificates are known", len(c.l.Known))
 	}
 }
+
+func TestMissedReplacement_bringsAnOlderLedgerToTheSavedKeys(t *testing.T) {
+	backup := newCard(t)
+	trusted, removed := backup.ring().Newest(), backup.node()
+	saved := backup.replace(0).replace(0)
+	restored := card{t: t, l: backup.l, files: saved.files}
+	for range saved.l.Generation {
+		change, isMissed := MissedReplacement(restored.l, saved.files.Cert, saved.node())
+		if !isMissed || change.Finish {
+			t.Fatalf("in generation %d: %v, %+v", restored.l.Generation, isMissed, change)
+		}
+		restored = restored.apply(change)
+	}
+	if _, isMissed := MissedReplacement(restored.l, saved.files.Cert, nil); isMissed {
+		t.Error("a replacement is repeated twice")
+	}
+	if err := restored.node().CheckSignatureFrom(trusted); err != nil || !restored.l.Refuses(removed) {
+		t.Errorf("devices do not trust a new node, or the removed card is valid: %v", err)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -232,4 +233,27 @@ func FuzzDecoders(f *testing.F) {
 
 func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+func TestCodes_promiseANameOnlyUntilItsDeviceHasJoined(t *testing.T) {
+	c := new(Codes)
+	promisedAtNextUse := func() (promised []string) {
+		code, err := c.Open(nil)
+		must(t, err)
+		_, err = exchange(c, code, func(req Request, _ *secure.Pair, names []string) (Grant, error) {
+			promised = names
+			return grantAll(req, nil, nil)
+		})
+		must(t, err)
+		return promised
+	}
+	promisedAtNextUse()
+	c.Joined(func(string) bool { return false })
+	if got := promisedAtNextUse(); !slices.Contains(got, "pi2") {
+		t.Errorf("before the device has joined, the promised names are %q", got)
+	}
+	c.Joined(func(name string) bool { return name == "pi2" })
+	if got := promisedAtNextUse(); slices.Contains(got, "pi2") {
+		t.Errorf("afterwards they are %q", got)
+	}
 }
