@@ -163,3 +163,23 @@ func TestMakeRun_opensLoopbackOrOnRequestTheLAN(t *testing.T) {
 		}
 	}
 }
+
+func TestUpgrade_refusesANodeThatKnowsOpenToOnlyInASystemContainer(t *testing.T) {
+	for kind, isRefused := range map[string]bool{"lxc\n": true, "wsl\n": false} {
+		for bin, upgrade := range upgraders {
+			m := unpacked(t)
+			m.installOld(bin, noUsers)
+			m.startOld(bin)
+			m.write("run/systemd/container", kind)
+			// The running process keeps its program. The new file answers as release 0.13 does.
+			program := filepath.Join(m.root, bin, "edged")
+			if err := os.Remove(program); err != nil {
+				t.Fatal(err)
+			}
+			m.write(bin+"/edged", "#!/bin/sh\necho ' --open-to'\n")
+			if said, err := upgrade(m).CombinedOutput(); (err != nil) != isRefused {
+				t.Errorf("in %q, the upgrade of %s ends with %v:\n%s", kind, bin, err, said)
+			}
+		}
+	}
+}

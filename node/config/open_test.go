@@ -20,8 +20,8 @@ func TestLoad_openToIsAWordOrAList(t *testing.T) {
 
 func TestValidate_openToTakesItsWordsAndNetworks(t *testing.T) {
 	for text, isValid := range map[string]bool{
-		"": true, "none": true, "all": true, "lan 203.0.113.0/24 fd00::/8": true,
-		"none lan": false, "yes": false, "192.168.1.5": false, strings.Repeat("lan ", maxOpenTo+1): false,
+		"": true, "none": true, "all": true, "lan 203.0.113.0/24 fd00::/8 172.17.0.1": true,
+		"none lan": false, "yes": false, "192.168.1.5/33": false, strings.Repeat("lan ", maxOpenTo+1): false,
 	} {
 		v := &validator{c: Config{OpenTo: strings.Fields(text)}}
 		v.openTo()

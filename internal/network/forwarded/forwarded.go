@@ -2,6 +2,7 @@
 package forwarded
 
 import (
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -40,11 +41,11 @@ func Senders(h http.Header) (all []netip.Addr) {
 	return all
 }
 
-// parse reads an address, which may have quotes, brackets and a port.
+// parse reads an address, which may have quotes, brackets and a port. RFC 7239 lets a proxy hide the port by a name.
 func parse(text string) netip.Addr {
 	text = strings.Trim(text, " \t\"")
-	if at, err := netip.ParseAddrPort(text); err == nil {
-		return at.Addr().Unmap().WithZone("")
+	if host, _, err := net.SplitHostPort(text); err == nil {
+		text = host
 	}
 	addr, _ := netip.ParseAddr(strings.Trim(text, "[]")) // An error gives the invalid address.
 	return addr.Unmap().WithZone("")

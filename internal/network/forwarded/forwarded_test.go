@@ -35,3 +35,13 @@ func FuzzSenders_neverTakesAProxyForNone(f *testing.F) {
 		}
 	})
 }
+
+func TestSenders_readsTheAddressBeforeAHiddenPort(t *testing.T) {
+	for line, want := range map[string]string{
+		`for="203.0.113.9:_p1"`: "203.0.113.9", `for="[2001:db8::9]:_p1"`: "2001:db8::9",
+	} {
+		if got := Senders(http.Header{"Forwarded": {line}}); len(got) != 1 || got[0].String() != want {
+			t.Errorf("%s: %v", line, got)
+		}
+	}
+}

@@ -82,3 +82,15 @@ func TestReport_doesNotCallASiteClosedWhileANodeOrAListenerMayBeOpen(t *testing.
 		t.Errorf("the warning is %q", got)
 	}
 }
+
+func TestReport_warnsOfAContainersGatewayAndSaysHowToEndTheWarning(t *testing.T) {
+	n := nodeOpenTo("lan")
+	if got := warned(Cluster{Nodes: []Node{n}}, OpenGateway); got != "" {
+		t.Errorf("without a gateway: %q", got)
+	}
+	n.OpenGateway = "172.17.0.1"
+	got := Cluster{Nodes: []Node{n}}.openGateways()
+	if len(got) != 1 || !strings.Contains(got[0].Do, "user add") || !strings.Contains(got[0].Do, "172.17.0.1/32 to open-to") {
+		t.Errorf("%+v", got)
+	}
+}

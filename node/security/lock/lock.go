@@ -120,6 +120,8 @@ type Node struct {
 	PublicAddress string `json:"public_address,omitempty"`
 	// OpenTo is the setting open-to, in order. Empty means open to all.
 	OpenTo []string `json:"open_to,omitempty"`
+	// OpenGateway is the gateway of the node's container, if the entry lan of open-to lets it in.
+	OpenGateway string `json:"open_gateway,omitempty"`
 	// OpenCodes counts the node's pairing codes with which a device can still join.
 	OpenCodes int32 `json:"open_codes"`
 }

@@ -6,11 +6,13 @@ import (
 	"strings"
 
 	"edged/internal/finding"
+	"edged/node/config"
 )
 
 // The codes of the warnings. Scripts read them.
 const (
 	OpenCluster    finding.Code = "open_cluster"    // The cluster has no users, and it serves other machines.
+	OpenGateway    finding.Code = "open_gateway"    // A container's gateway gets in by open-to = lan, with all clients behind it.
 	PlainPasswords finding.Code = "plain_passwords" // A port takes passwords from other machines without TLS.
 	PublicListener finding.Code = "public_listener" // The internet may reach an MQTT listener for anonymous clients.
 	Weaker         finding.Code = "lock_differs"    // One node requires less security of clients than another node.
@@ -29,7 +31,7 @@ const requireTLS = "to require TLS on all nodes, type: sudo edgectl cert require
 
 // warnings returns the gaps, the widest first. The result is never nil.
 func (c Cluster) warnings() []Warning {
-	all := slices.Concat(c.Open(), c.publicListeners(), c.plainPasswords(), c.openToDiffers(),
+	all := slices.Concat(c.Open(), c.openGateways(), c.publicListeners(), c.plainPasswords(), c.openToDiffers(),
 		c.weakerNodes(), c.unknownNodes())
 	return append([]Warning{}, all...)
 }
@@ -84,7 +86,7 @@ func (n Node) isOfOlderRelease() bool { return len(n.Ports) > 0 && len(n.OpenTo)
 
 // isOpenToInternet reports whether a node has a public address, and lets in senders at any address.
 func (n Node) isOpenToInternet() bool {
-	isEverywhere := func(entry string) bool { return entry == "all" || strings.HasSuffix(entry, "/0") }
+	isEverywhere := func(entry string) bool { return entry == "all" || config.OpenNetwork(entry).Bits() == 0 }
 	return n.PublicAddress != "" && (n.isOfOlderRelease() || slices.ContainsFunc(n.OpenTo, isEverywhere))
 }
 
@@ -139,6 +141,22 @@ func (c Cluster) closed() *Warning {
 		w.What = "there are no users, so only the machines of the nodes are served"
 	}
 	return w
+}
+
+// openGateways names the containers whose gateway may pass on any sender. The host's own clients come from the gateway
+// too, so the node cannot refuse that address.
+func (c Cluster) openGateways() (all []Warning) {
+	for _, n := range c.Nodes {
+		if n.OpenGateway == "" {
+			continue
+		}
+		what := fmt.Sprintf("%s runs in a container, and open-to = lan admits its gateway %s; Docker passes IPv6 "+
+			"clients on from that address, also those of the internet", c.nameOf(n), n.OpenGateway)
+		do := fmt.Sprintf("type: edgectl user add NAME; or publish the ports on IPv4 only, as in "+
+			"-p 0.0.0.0:1883:1883, and add %s/32 to open-to", n.OpenGateway)
+		all = append(all, Warning{OpenGateway, what, do})
+	}
+	return all
 }
 
 // publicListeners names the MQTT listeners at which the internet needs no password, with or without users.

@@ -13,12 +13,12 @@ import (
 // and no node certificate, and open nothing.
 func AdmitsOnlyOwnMachine(cfg config.Config) bool {
 	tr := &Trust{Config: Config{Settings: func() *config.Config { return &cfg }}}
-	tr.machine.inContainer = board.InContainer()
+	tr.machine.inContainer = board.InAnyContainer()
 	return cfg.ClusterSecretFile == "" && cfg.TLSCert == "" && !tr.IsOpenToOthers()
 }
 
 // IsOwnMachine reports whether a node at an address counts as one on this machine.
 func IsOwnMachine(addr netip.Addr) bool {
-	here := machine{inContainer: board.InContainer()}
+	here := machine{inContainer: board.InAnyContainer()}
 	return here.isSelf(addr)
 }

@@ -10,6 +10,7 @@ import (
 	"edged/gossip"
 	"edged/internal/network/forwarded"
 	"edged/internal/rights"
+	"edged/node/board"
 	"edged/node/config"
 	"edged/node/metadata"
 	"edged/node/security/pairing"
@@ -29,8 +30,7 @@ func isOpenTo(entries []string, addr netip.Addr, interfaces func() []netip.Prefi
 		case config.OpenToLAN:
 			return pairing.IsPrivate(addr.AsSlice()) || isOnLink(addr, interfaces())
 		}
-		network, err := netip.ParsePrefix(entry)
-		return err == nil && network.Contains(addr)
+		return config.OpenNetwork(entry).Contains(addr)
 	})
 }
 
@@ -41,10 +41,28 @@ func (tr *Trust) isOpenTo(addr netip.Addr) bool {
 // IsOpenToOthers reports whether open-to includes any other machine. That has no effect once there is a user.
 func (tr *Trust) IsOpenToOthers() bool {
 	return slices.ContainsFunc(tr.Settings().OpenTo, func(entry string) bool {
-		network, _ := netip.ParsePrefix(entry) // A word gives the invalid network, which is no loopback.
-		isOwnMachine := network.Addr().IsLoopback() && !tr.machine.inContainer
+		isOwnMachine := config.OpenNetwork(entry).Addr().IsLoopback() && !tr.machine.inContainer
 		return entry != config.OpenToNone && !isOwnMachine
 	})
+}
+
+// GatewayByLAN returns the gateway of this node's container, if only the entry lan lets that gateway in. It is ""
+// otherwise.
+func (tr *Trust) GatewayByLAN() string {
+	if !tr.machine.inContainer || !tr.ServesAnyone() {
+		return ""
+	}
+	return firstOnlyByLAN(tr.Settings().OpenTo, board.Gateways(), tr.machine.interfaces)
+}
+
+func firstOnlyByLAN(entries []string, addrs []netip.Addr, interfaces func() []netip.Prefix) string {
+	others := slices.DeleteFunc(slices.Clone(entries), func(entry string) bool { return entry == config.OpenToLAN })
+	for _, addr := range addrs {
+		if isOpenTo(entries, addr, interfaces) && !isOpenTo(others, addr, interfaces) {
+			return addr.String()
+		}
+	}
+	return ""
 }
 
 // isHere reports whether the other end of a connection is on this machine.

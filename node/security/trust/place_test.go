@@ -2,6 +2,7 @@ package trust
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 )
@@ -41,6 +42,28 @@ func TestIdentify_refusesANodeWithoutACredentialUnlessItIsWelcome(t *testing.T) 
 	}{{facts{}, true}, {facts{local: true}, true}, {facts{isWelcome: true}, false}, {facts{hasSecret: true}, false}} {
 		if _, err := (rules{}).identify(tc.facts); (err != nil) != tc.isRefused {
 			t.Errorf("%+v: %v", tc.facts, err)
+		}
+	}
+}
+
+func TestIsOpenTo_takesEachSpellingOfANetwork(t *testing.T) {
+	for entry, want := range map[string]bool{
+		"192.168.7.0/24": true, "::ffff:192.168.7.0/120": true, "192.168.7.9": true,
+		"::ffff:192.168.8.0/120": false, "192.168.7.8": false, "none": false,
+	} {
+		if got := isOpenTo([]string{entry}, netip.MustParseAddr("192.168.7.9"), nil); got != want {
+			t.Errorf("%s includes the address: %v", entry, got)
+		}
+	}
+}
+
+func TestFirstOnlyByLAN_isSilentOnceTheGatewayIsNamed(t *testing.T) {
+	gateways := []netip.Addr{netip.MustParseAddr("172.17.0.1")}
+	for entries, want := range map[string]string{
+		"lan": "172.17.0.1", "lan 10.0.0.0/8": "172.17.0.1", "lan 172.17.0.1": "", "lan all": "", "10.0.0.0/8": "",
+	} {
+		if got := firstOnlyByLAN(strings.Fields(entries), gateways, nil); got != want {
+			t.Errorf("%s: %q", entries, got)
 		}
 	}
 }

@@ -99,7 +99,7 @@ type Trust struct {
 // New reads the certificates that the settings name. ReadSecret and Connect have to follow before connections are made.
 func New(c Config) (*Trust, error) {
 	tr := &Trust{Config: c, changed: make(chan struct{}, 1)}
-	tr.machine.inContainer = board.InContainer()
+	tr.machine.inContainer = board.InAnyContainer()
 	tr.guard.Revoked = tr.refuses
 	tr.readRequirement()
 	if err := tr.openListeners(*c.Settings()); err != nil {
