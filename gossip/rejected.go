@@ -16,6 +16,12 @@ const (
 	maxRejectedPeers     = 32
 )
 
+// excuseLasts is how long Excuse holds.
+const excuseLasts = time.Minute
+
+// Excuse says that a removed node runs at an IP address. For a minute, Stats leaves out that this host has another secret.
+func (g *Gossip) Excuse(host string) { g.members.excuse(host) }
+
 // rejectedPeerLog rate-limits the warnings about rejected peers. memberlist gives the reason only in its log, so
 // parseRejection parses that. Check the patterns below after an update of memberlist.
 type rejectedPeerLog struct {

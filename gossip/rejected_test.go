@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"edged/test/kit/memnet"
@@ -176,6 +177,26 @@ func TestRejectedPeers_stayAFaultWhileTheyTry(t *testing.T) {
 		time.Sleep(rejectionLogInterval - time.Minute) // virtual
 		if ago := time.Since(a.Stats().RefusedAt); ago > 2*time.Minute {
 			t.Errorf("the last fault was noted %v ago", ago)
+		}
+	})
+}
+
+func TestExcuse_endsOnlyThatHostsFaultAndOnlyForAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ms := &members{}
+		isFault := func(host string) bool {
+			ms.mu.refusedAt = time.Time{}
+			ms.refuse(host + ": " + otherSecretText)
+			return !ms.mu.refusedAt.IsZero()
+		}
+		isFault("10.0.0.3")
+		ms.excuse("10.0.0.3")
+		if !ms.mu.refusedAt.IsZero() || isFault("10.0.0.3") || !isFault("10.0.0.4") {
+			t.Error("the excuse does not fit its host")
+		}
+		time.Sleep(excuseLasts + time.Second)
+		if !isFault("10.0.0.3") {
+			t.Error("the excuse does not end")
 		}
 	})
 }

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
 
-	"edged/gossip"
 	"edged/internal/witness"
 	"edged/node/board"
 	"edged/node/metadata"
@@ -148,10 +145,6 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, info metadata
 
 func (n *Node) askInfo(ctx context.Context, addr string) (peer.Identity, infoAnswer, error) {
 	return callInfo.SendAddr(ctx, n.peers, addr, nil)
-}
-
-func nativeAddr(m gossip.Member) string {
-	return net.JoinHostPort(m.Host, strconv.Itoa(int(m.NativePort)))
 }
 
 // describeNode asks another node to describe itself.

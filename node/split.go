@@ -79,6 +79,8 @@ type splitDeps struct{ n *Node }
 
 func (d splitDeps) Picture() *metadata.Picture     { return d.n.view.Picture() }
 func (d splitDeps) KeepsOut(id record.NodeID) bool { return d.n.recovery.KeepsOut(id) }
+func (d splitDeps) Banned() []record.NodeID        { return d.Picture().BannedNodes() }
+func (d splitDeps) Excuse(host string)             { d.n.gossip.Excuse(host) }
 func (d splitDeps) Event(text string)              { d.n.warnEvent(board.EventMembership, text) }
 
 func (d splitDeps) Dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -123,7 +125,7 @@ func (d splitDeps) Heard() (peers []split.Peer) {
 	members := g.Members()
 	for i, m := range slices.Concat(members, g.Strangers()) {
 		if stranger := i >= len(members); m.Node != d.n.view.Self() && (m.Alive || stranger) {
-			peers = append(peers, split.Peer{Member: split.Member{Node: m.Node, Addr: nativeAddr(m)}, Boot: m.Boot, Cluster: m.Cluster})
+			peers = append(peers, split.Peer{Member: split.Member{Node: m.Node, Addr: m.NativeAddr()}, Boot: m.Boot, Cluster: m.Cluster})
 		}
 	}
 	return peers

@@ -165,3 +165,18 @@ func TestCluster_aLowDiskNeitherHidesNorExplainsOtherTroubles(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestCluster_reportsAFormerNodeOnce(t *testing.T) {
+	met := wire.NodeDescription{Findings: failure(finding.Split, "the former node has stopped")}
+	wantSentences(t, threeNodes(wire.Status{MetadataLeader: 1}, met, met, met), "pi1: the former node has stopped")
+}
+
+func TestOpenPorts_blamesMQTTUsersOnlyForAPortOfMQTT(t *testing.T) {
+	for closed, want := range map[string]string{"MQTT": "mqtt-users", "native": "the same open-to"} {
+		ports := []wire.Port{{Protocol: closed, Password: true}, {Protocol: "Kafka"}}
+		_, do := OpenPorts([]wire.NodeDescription{{Ports: ports}})
+		if !strings.Contains(do, want) || strings.Contains(do, "mqtt-users") != (closed == "MQTT") {
+			t.Errorf("beside a closed port of %s, the advice is %q", closed, do)
+		}
+	}
+}

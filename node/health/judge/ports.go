@@ -68,8 +68,14 @@ func OpenPorts(nodes []wire.NodeDescription) (text, do string) {
 		return fmt.Sprintf(format, closedName, strings.Join(open, ", ")),
 			"to close the other ports, type: edgectl user add NAME"
 	}
-	return fmt.Sprintf(format, closedName, "password", strings.Join(open, ", ")),
-		"mqtt-users guards only MQTT; to close every port, type: edgectl user add NAME"
+	do = "to close every port, type: edgectl user add NAME"
+	if closed.Protocol == "MQTT" {
+		return fmt.Sprintf(format, closedName, "password", strings.Join(open, ", ")),
+			"mqtt-users guards only MQTT; " + do
+	}
+	// Users would close all ports, and mqtt-users only those of MQTT. So this port is closed by its node's open-to.
+	const partlyOpen = "%s refuses other machines, but they can read and write the same records by %s"
+	return fmt.Sprintf(partlyOpen, closedName, strings.Join(open, ", ")), "set the same open-to on all nodes; or, " + do
 }
 
 func isClosed(p wire.Port) bool { return p.Password || p.Certificate }

@@ -29,7 +29,8 @@
 // up. That side then passes the verdict on itself, and the other side keeps the verdict for the nodes that are away
 // (giveup.go).
 //
-// Nodes that do not accept each other's credentials cannot exchange messages. They inquire instead (inquiry.go).
+// Nodes that do not accept each other's credentials cannot exchange messages. They inquire instead (inquiry.go,
+// halves.go).
 //
 // The state is in two files of the data directory (files.go).
 package split

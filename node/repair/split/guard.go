@@ -25,6 +25,8 @@ type Node interface {
 	Picture() *metadata.Picture
 	// KeepsOut reports whether the cluster has removed a node.
 	KeepsOut(record.NodeID) bool
+	// Banned returns the nodes that the cluster has removed.
+	Banned() []record.NodeID
 	// Heard returns the other nodes that gossip hears, of any cluster.
 	Heard() []Peer
 	// Call sends a message to whichever node has a native address.
@@ -35,6 +37,8 @@ type Node interface {
 	HasCredentials() bool
 	// Halt makes the node refuse writes, and end.
 	Halt(*Stop)
+	// Excuse says that a former node runs at an IP address, so that its other secret is no problem of its own.
+	Excuse(host string)
 	// Event records a warning for the owner.
 	Event(text string)
 }
@@ -69,8 +73,8 @@ type Guard struct {
 
 	// wakeup has the capacity 1, so that a Wake during a round of Run causes one more round.
 	wakeup chan struct{}
-	// suspects carries addresses from Suspect to Run.
-	suspects chan string
+	// suspects carries peers to Run.
+	suspects chan Peer
 }
 
 // Open reads the files of a node. An error means that the node must not start.
@@ -83,7 +87,7 @@ func Open(node Node, dir statefile.Dir, store *storage.Store, id storage.Identit
 		fileLock:  make(chan struct{}, 1),
 		sightings: map[string]sighting{},
 		wakeup:    make(chan struct{}, 1),
-		suspects:  make(chan string, maxContacts),
+		suspects:  make(chan Peer, maxContacts),
 	}
 	g.ledger.Store(g.loadLedger(id.Cluster))
 

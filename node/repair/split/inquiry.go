@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"slices"
 	"time"
@@ -29,18 +28,15 @@ import (
 // can compute that of its own secret. So the answer has an HMAC under that sum, over the node's id, its cluster and a
 // nonce. A node accepts only the sum of its present secret. So a thief cannot stop a node that has the new secret.
 //
-// A restored copy inquires to find out whether its original runs, and to introduce itself.
+// A restored copy inquires to find out whether its original runs, and to introduce itself. So do two halves that have
+// removed each other.
 const InquiryMagic = "EDGQ"
 
 const (
 	// maxInquiryBytes bounds a question and an answer. The Ends of one restore fit.
 	maxInquiryBytes = 512 << 10
-	// maxSightings bounds the problems that inquiries can cause.
-	maxSightings = 8
 	// maxInquiredText bounds the name and the directory of a removed node, which are stored.
 	maxInquiredText = 256
-	// sightingLasts is how long such a problem is shown. A node that goes on running inquires again before that.
-	sightingLasts = time.Minute
 )
 
 // inquiry is the question.
@@ -52,8 +48,13 @@ type inquiry struct {
 	Dir string `json:"dir,omitempty"`
 	// Proof shows which secret the node has. It is empty without a secret.
 	Proof []byte `json:"proof,omitempty"`
-	// Copy introduces a restored copy. It is sent only to a node that has shown that it knows the original's id.
-	Copy *Message `json:"copy,omitempty"`
+	// Drained is true if the node has handed over all its replicas for its removal.
+	Drained bool `json:"drained,omitempty"`
+	// Banned has the nodes that the sender's cluster has removed.
+	Banned []record.NodeID `json:"banned,omitempty"`
+	// Rival introduces a restored copy or a half. It is sent only to a node that has shown that it knows the id of the
+	// original, or of the half's cluster.
+	Rival *Message `json:"copy,omitempty"`
 }
 
 // inquiryAnswer holds nothing that is of use to a thief.
@@ -65,12 +66,19 @@ type inquiryAnswer struct {
 	Open    bool   `json:"open"`
 	Removed bool   `json:"removed"`
 	Notice  []byte `json:"notice,omitempty"` // Notice proves Removed.
-	// Original answers Copy.
-	Original *Message `json:"original,omitempty"`
+	// Half is true if each of the two sides has removed the other. There is no Notice then.
+	Half bool `json:"half,omitempty"`
+	// Rival answers the Rival of the question.
+	Rival *Message `json:"original,omitempty"`
 }
 
-func newInquiry(self Party) inquiry {
-	q := inquiry{Node: self.Node, Name: self.Name}
+// isOfCluster reports whether the node that has answered is of a cluster.
+func (a inquiryAnswer) isOfCluster(q inquiry, c record.ClusterID) bool {
+	return len(a.Clusters) > 0 && hmac.Equal(a.Clusters[0], q.clusterProof(c))
+}
+
+func (g *Guard) newInquiry(self Party) inquiry {
+	q := inquiry{Node: self.Node, Name: self.Name, Drained: g.isDrained(), Banned: g.node.Banned()}
 	_, _ = rand.Read(q.Nonce[:]) // It never fails.
 	return q
 }
@@ -148,11 +156,19 @@ func (g *Guard) answerInquiry(q inquiry, door Door) inquiryAnswer {
 	for _, c := range self.ancestry() {
 		a.Clusters = append(a.Clusters, q.clusterProof(c))
 	}
-	if q.Copy != nil && self.isRelative(q.Copy.From) {
-		a.Original = g.answerCopy(self, *q.Copy, door)
+	switch m := q.Rival; {
+	case m == nil:
+	case self.isRelative(m.From):
+		a.Rival = g.answerCopy(self, *m, door)
+	case m.From.Cluster == self.Cluster && g.isOtherHalf(self, q, m.From.Members...):
+		a.Rival = g.answerHalf(self, *m)
 	}
 	a.Removed = g.node.KeepsOut(q.Node)
-	if !a.Removed {
+	a.Half = g.isOtherHalf(self, q, Member{Node: q.Node})
+	if a.Removed || a.Rival != nil {
+		g.node.Excuse(door.Host)
+	}
+	if !a.Removed || a.Half {
 		return a
 	}
 	i := slices.IndexFunc(door.Secrets, func(s metadata.SecretSum) bool { return hmac.Equal(q.Proof, q.proof(s)) })
@@ -160,10 +176,12 @@ func (g *Guard) answerInquiry(q inquiry, door Door) inquiryAnswer {
 		a.Notice = q.notice(door.Secrets[i], self.Cluster, self.Node)
 	}
 	// The notice stops the node. Its records are worth saving unless a thief has written them.
-	if a.Notice != nil && door.Paired && !g.node.Picture().Ledger().RetiredFor(q.Node) {
+	isStopped := a.Notice != nil && door.Paired && !g.node.Picture().Ledger().RetiredFor(q.Node)
+	switch {
+	case !isStopped:
+		g.sight(door.Host, removedRuns(q.Name, door.Host), 0)
+	case !q.Drained:
 		g.noteLockedOut(q, door)
-	} else {
-		g.SawRemoved(q.Name, door.Host)
 	}
 	return a
 }
@@ -199,68 +217,32 @@ func (g *Guard) answerCopy(self Party, m Message, door Door) *Message {
 
 // AskRemoved asks the node at the other end whether this node was removed, and closes the connection. This node stops
 // if the answer is proven: by its present secret, or by a connection on which the other end has shown a node's
-// certificate.
-func (g *Guard) AskRemoved(nc net.Conn, asked Member, secret *metadata.SecretSum, certified bool) {
+// certificate. It reports whether the other node is of this cluster, and has not removed this node.
+func (g *Guard) AskRemoved(nc net.Conn, asked Member, secret *metadata.SecretSum, certified bool) (isMember bool) {
 	self := g.self()
-	q := newInquiry(self)
+	q := g.newInquiry(self)
 	if secret != nil {
 		q.Proof = q.proof(*secret)
 		q.Dir = self.Dir
 	}
 	a, err := q.send(nc)
-	ownCluster := len(a.Clusters) > 0 && hmac.Equal(a.Clusters[0], q.clusterProof(self.Cluster))
-	if err != nil || !a.Removed || !ownCluster || a.Node == self.Node {
-		return
+	if err != nil || !a.isOfCluster(q, self.Cluster) || a.Node == self.Node {
+		return false
 	}
 	signed := secret != nil && hmac.Equal(a.Notice, q.notice(*secret, self.Cluster, a.Node))
-	if signed || certified {
+	switch {
+	case !a.Removed:
+		return !g.node.KeepsOut(a.Node)
+	case a.Half:
+		g.suspect(Peer{Member: Member{Addr: asked.Addr}, kind: otherHalf})
+	case signed || certified:
 		g.Removed(Member{Node: a.Node, Addr: asked.Addr})
-		return
+	default:
+		what := asked.text() + " says that this node was removed, but cannot prove it, so this node goes on."
+		const do = "Switch this node off if `edgectl node list` there does not show it"
+		g.sight(asked.Addr, finding.Failed(finding.Split, what, do), 0)
 	}
-	what := asked.text() + " says that this node was removed, but cannot prove it, so this node goes on."
-	const do = "Switch this node off if `edgectl node list` there does not show it"
-	g.sight(asked.Addr, finding.Failed(finding.Split, what, do))
-}
-
-// SawRemoved shows for a while that a node runs which the cluster has locked out. Nothing vouches for the name.
-func (g *Guard) SawRemoved(name, host string) {
-	what := fmt.Sprintf("a removed node that calls itself %.64q was running at %.64s within the last minute. "+
-		"It is locked out, and records that it takes do not reach this cluster.", name, host)
-	g.sight(host, finding.Failed(finding.Split, what, "If this message stays, switch it off"))
-}
-
-// sighting is a problem that an inquiry has revealed.
-type sighting struct {
-	found finding.Finding
-	at    time.Time
-}
-
-// sight shows a problem for sightingLasts. Each address has at most one problem.
-func (g *Guard) sight(addr string, found finding.Finding) {
-	g.mu.Lock()
-	maps.DeleteFunc(g.sightings, func(_ string, s sighting) bool { return time.Since(s.at) > sightingLasts })
-	_, known := g.sightings[addr]
-	isNew := !known && len(g.sightings) < maxSightings
-	if known || isNew {
-		g.sightings[addr] = sighting{found, time.Now()}
-	}
-	g.mu.Unlock()
-	if isNew {
-		g.node.Event(found.Line())
-	}
-}
-
-// sightingFindings returns the sightings that have not expired, sorted by their text.
-func (g *Guard) sightingFindings() (all []finding.Finding) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, s := range g.sightings {
-		if time.Since(s.at) <= sightingLasts {
-			all = append(all, s.found)
-		}
-	}
-	finding.Sort(all)
-	return all
+	return false
 }
 
 // inquireAt connects to an address without credentials, and inquires.
@@ -278,7 +260,7 @@ func (g *Guard) inquireAt(ctx context.Context, addr string, q inquiry) (inquiryA
 // each call that it refuses as a problem. It returns who has answered a message, or the zero Party.
 func (g *Guard) visitOriginal(ctx context.Context, addr string) Party {
 	self := g.self()
-	q := newInquiry(self)
+	q := g.newInquiry(self)
 	a, err := g.inquireAt(ctx, addr, q)
 	if err != nil {
 		return g.exchange(ctx, addr)
@@ -301,21 +283,21 @@ func (g *Guard) visitOriginal(ctx context.Context, addr string) Party {
 
 // introduce tells the original about this copy by an inquiry.
 func (g *Guard) introduce(ctx context.Context, addr string, self Party) {
-	q := newInquiry(self)
+	q := g.newInquiry(self)
 	restores := slices.DeleteFunc(slices.Clone(g.ledger.Load().History), func(s Split) bool { return !s.isRestore() })
-	q.Copy = &Message{From: self.withoutAdmin(), History: restores}
+	q.Rival = &Message{From: self.withoutAdmin(), History: restores}
 	for _, r := range g.currentRivals() {
 		if r.Cluster != self.Cluster {
-			q.Copy.Taken = r.ours.result()
+			q.Rival.Taken = r.ours.result()
 		}
 	}
 	a, err := g.inquireAt(ctx, addr, q)
-	if err != nil || a.Original == nil || !self.isRelative(a.Original.From) {
+	if err != nil || a.Rival == nil || !self.isRelative(a.Rival.From) {
 		return
 	}
-	from := a.Original.From
+	from := a.Rival.From
 	if from.Addr == "" {
 		from.Addr = addr
 	}
-	g.meet(self, Message{From: from, Taken: a.Original.Taken}, false)
+	g.meet(self, Message{From: from, Taken: a.Rival.Taken}, false)
 }

@@ -51,8 +51,9 @@ func TestInquiry_stopsANodeOnlyWithProofOfItsPresentSecret(t *testing.T) {
 }
 
 func TestInquiry_aNoticeFitsOnlyItsOwnQuestion(t *testing.T) {
-	self := open(t, 1, 2).party
-	first, second := newInquiry(self), newInquiry(self)
+	asker := open(t, 1, 2)
+	self := asker.party
+	first, second := asker.newInquiry(self), asker.newInquiry(self)
 	secret := metadata.SecretSum{1}
 	if string(first.notice(secret, self.Cluster, 1)) == string(second.notice(secret, self.Cluster, 1)) {
 		t.Error("an answer can be replayed")
@@ -62,14 +63,14 @@ func TestInquiry_aNoticeFitsOnlyItsOwnQuestion(t *testing.T) {
 func TestInquiry_aCopyWithoutCredentialsLearnsOnlyANameAndStopsNobody(t *testing.T) {
 	original, restored := open(t, 1, 1), open(t, 2, 9).self()
 	original.party.Dir = "/srv/private"
-	q := newInquiry(restored)
+	q := open(t, 2, 9).newInquiry(restored)
 	verdict := &Verdict{By: restored, Cluster: original.party.Cluster, Nodes: original.party.Members, GivenUpOn: 5}
-	q.Copy = &Message{From: restored, Verdict: verdict}
+	q.Rival = &Message{From: restored, Verdict: verdict}
 	answer, err := q.send(inquiryAt(t, original))
 	must(t, err)
 	text, err := json.Marshal(answer)
 	must(t, err)
-	if original.halted || answer.Original == nil || strings.Contains(string(text), "private") {
+	if original.halted || answer.Rival == nil || strings.Contains(string(text), "private") {
 		t.Errorf("stopped: %v; the answer is %s", original.halted, text)
 	}
 	if said := strings.Join(finding.Lines(original.Findings()), ""); !strings.Contains(said, "neither can verify") {

@@ -154,7 +154,8 @@ func (g *Guard) dropRivals(match func(rival) bool) (dropped []rival) {
 // records.
 func (g *Guard) expireRivals() {
 	for _, r := range g.dropRivals(func(r rival) bool { return time.Since(r.seen) > rivalTimeout }) {
-		if !r.proven || recordsIn(r.theirs) <= 0 {
+		isOfOwner := r.proven || r.isUnprovenHalf(g.node.Self().Cluster) // Anybody with a backup can run a copy.
+		if !isOfOwner || recordsIn(r.theirs) <= 0 {
 			continue
 		}
 		gone := returned{Member: r.Member, Dir: r.Dir, Running: true, Records: r.theirs.Records}

@@ -29,10 +29,28 @@ func (g *Guard) Removed(by Member) {
 	mayHaveSets := sets.Records > 0 || err != nil
 	// A node that has applied its own removal was in contact until then, so it has only its sets to report.
 	appliedOwnRemoval := by.Node == g.id
+	isDrained := g.isDrained()
 	g.updateStop(func(s *Stop) {
 		s.Contacts = g.contacts(by.Addr)
-		s.Reported = appliedOwnRemoval && !mayHaveSets
+		s.Reported = (appliedOwnRemoval && !mayHaveSets) || isDrained
+		if isDrained {
+			s.Drained = true
+			s.Records = 0
+		}
 	})
+}
+
+// isDrained reports whether the cluster has all records of this node, because the node is leaving and has handed them
+// over. The cluster ends the connections of such a node at once, so the node may never apply its own removal.
+func (g *Guard) isDrained() bool {
+	p := g.node.Picture()
+	self := p.Node(g.id)
+	isLeaving := p.Banned(g.id) || (self != nil && self.Leaving)
+	if !isLeaving || len(p.ReplicasOn(g.id)) > 0 {
+		return false
+	}
+	sets, err := stranded.Count(g.dir)
+	return err == nil && sets.Records == 0
 }
 
 // Settle returns why the node has stopped permanently, or nil. It first counts the stranded records and tells both

@@ -2,7 +2,9 @@ package split
 
 import (
 	"context"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,6 +22,7 @@ type fakeNode struct {
 	party  Party
 	bans   map[record.NodeID]bool
 	halted bool
+	dial   func(addr string) net.Conn
 }
 
 func (f *fakeNode) Self() Party                    { return f.party }
@@ -27,13 +30,24 @@ func (f *fakeNode) Picture() *metadata.Picture     { return metadata.New(record.
 func (f *fakeNode) KeepsOut(id record.NodeID) bool { return f.bans[id] }
 func (f *fakeNode) Heard() []Peer                  { return nil }
 func (f *fakeNode) Halt(*Stop)                     { f.halted = true }
+func (f *fakeNode) Excuse(string)                  {}
 func (f *fakeNode) Event(string)                   {}
 func (f *fakeNode) Call(context.Context, string, Message) (Message, error) {
 	return Message{}, record.ErrTimeout
 }
 
-func (f *fakeNode) HasCredentials() bool                           { return false }
-func (f *fakeNode) Dial(context.Context, string) (net.Conn, error) { return nil, record.ErrTimeout }
+func (f *fakeNode) HasCredentials() bool { return false }
+
+func (f *fakeNode) Banned() []record.NodeID {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.bans)), func(id record.NodeID) bool { return !f.bans[id] })
+}
+
+func (f *fakeNode) Dial(_ context.Context, addr string) (net.Conn, error) {
+	if f.dial == nil {
+		return nil, record.ErrTimeout
+	}
+	return f.dial(addr), nil
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()

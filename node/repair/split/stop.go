@@ -38,6 +38,8 @@ type Stop struct {
 	Charts stranded.Tally `json:"charts,omitzero"`
 	// Reported is true once the cluster has the final count, or needs none. Settle then calls nobody.
 	Reported bool `json:"reported"`
+	// Drained is true if the node had handed over all its records before it was removed.
+	Drained bool `json:"drained,omitempty"`
 	// Parted is true if the cluster's history has a split that this node has missed.
 	Parted bool `json:"parted,omitempty"`
 	// SetAside counts the records in the sets of the data directory when the node stopped. Records excludes them.
@@ -54,7 +56,7 @@ func (s *Stop) IsCounted() bool {
 	if s.Refusal != "" || s.Records == uncounted {
 		return false
 	}
-	return s.Parted || s.Records > 0
+	return s.Parted || s.Drained || s.Records > 0
 }
 
 // Total returns the stranded records that are known in the logs and the sets, or -1 before the logs are counted.
