@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -13,7 +14,8 @@ import (
 func (a Admin) Call(ctx context.Context, addr, name string, body []byte) ([]byte, error) {
 	var r route = &anyNodeRoute{c: a.c}
 	if addr != "" {
-		r = fixedRoute(addr)
+		complete, _ := nodeAddress(addr) // A person may have left out the port. The dial reports any other fault.
+		r = fixedRoute(cmp.Or(complete, addr))
 	}
 	var resp wire.CallResponse
 	err := a.c.ask(ctx, r, &wire.CallRequest{Name: name, Body: body}, &resp)

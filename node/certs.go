@@ -31,12 +31,12 @@ func (n *Node) allCertificates(ctx context.Context, _ struct{}) (certs.Listing, 
 			all.Certificates = append(all.Certificates, e)
 		}
 	}
-	add(n.cfg.NodeName, n.ownCertificates(rpc.Nothing{})) // also while a certificate keeps this node from joining
+	add(n.view.OwnText(n.cfg.NodeName), n.ownCertificates(rpc.Nothing{}))
 	for _, answer := range askOthers(ctx, n, callCertificates) {
 		if answer.Err != nil {
-			all.Unanswered = append(all.Unanswered, answer.Node.Name)
+			all.Unanswered = append(all.Unanswered, n.view.NodeText(answer.Node.ID))
 		}
-		add(answer.Node.Name, answer.Value)
+		add(n.view.NodeText(answer.Node.ID), answer.Value)
 	}
 	add("", n.clientCertificates())
 	return all, nil

@@ -230,7 +230,7 @@ func TestLockout_anEventAndTheRefusalOfAnUnseenCertificateNameTheRemedies(t *tes
 			}
 		}
 		slices.Sort(advised)
-		if !slices.Equal(advised, []string{"Kafka spare", "MQTT spare"}) {
+		if !slices.Equal(advised, []string{"Kafka lost", "Kafka spare", "MQTT lost", "MQTT spare"}) {
 			t.Errorf("cert allow is the advice for %q", advised)
 		}
 		saysWhatToDo := func(e board.Event) bool {

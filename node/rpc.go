@@ -126,7 +126,11 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, info metadata
 	}
 	// On slow disks the registration outlasts the request, and the next request finds it here.
 	if known := p.Node(info.ID); known == nil || known.NodeInfo != info {
-		if _, err := n.proposer.Propose(ctx, cmd); err != nil {
+		err := n.member.door.Admit(ctx, info, func() error {
+			_, err := n.proposer.Propose(ctx, cmd)
+			return err
+		})
+		if err != nil {
 			return joinAnswer{}, err
 		}
 	}

@@ -55,6 +55,8 @@ type checkpoint struct {
 	Boot    uint64        `json:"boot"`
 	Founder bool          `json:"founder"` // the node began with this release, and has joined no existing cluster
 	RanMs   int64         `json:"ran_ms"`
+	// Founders has the features that the other founders knew when the cluster was formed. It is never changed in place.
+	Founders map[record.NodeID]record.FeatureSet `json:"founders,omitempty"`
 }
 
 // resume returns the checkpoint with which a start begins.
@@ -65,6 +67,7 @@ func resume(cfg Config) checkpoint {
 		return now
 	}
 	now.Founder = last.Founder
+	now.Founders = last.Founders
 	if now.Boot == last.Boot || now.Boot == last.Boot+1 { // else another release ran in between: the upgrade was undone
 		now.RanMs = last.RanMs
 	}
@@ -118,6 +121,21 @@ func (g *Gate) Joined() error {
 	g.mu.Unlock()
 	return g.save()
 }
+
+// Founded records which features the other founders know. So a founder that dies at once does not leave the new cluster
+// with an upgrade to finish.
+func (g *Gate) Founded(features map[record.NodeID]record.FeatureSet) {
+	if len(features) == 0 {
+		return
+	}
+	g.mu.Lock()
+	g.state.Founders = features
+	g.mu.Unlock()
+	g.saveProgress()
+}
+
+// Founders returns what Founded has recorded. The caller must not change it.
+func (g *Gate) Founders() map[record.NodeID]record.FeatureSet { return g.current().Founders }
 
 // Founder reports whether the node has founded its cluster with this release.
 func (g *Gate) Founder() bool { return g.current().Founder }

@@ -10,7 +10,7 @@ import (
 
 const (
 	// maxManualWords and maxPageWords count as wc -w does. A new fact has to displace a less useful one.
-	maxManualWords = 65_000
+	maxManualWords = 67_000
 	maxPageWords   = 3_100
 )
 

@@ -127,6 +127,10 @@ func runBackup(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+		here := nodeHere(ctx, c, cl.Admin())
+		if isLeftToAnotherBoard(c, cl.Admin(), md.Nodes, here, dir) {
+			return done(c, "%s is missing here, and another node's backup is recent, so nothing is done", dir)
+		}
 		res, own, err := copyCluster(c, cl, md.Nodes, dir, keep)
 		if !c.Bool("json") {
 			for _, w := range res.Warnings {
@@ -138,7 +142,7 @@ func runBackup(c *cli.Context) error {
 			return err
 		}
 		complete := lastbackup.Backup{
-			OwnDevice: own, Run: rand.Text(), Dir: absolutePath(dir), Scheduled: c.Bool("scheduled"),
+			OwnDevice: own, Run: rand.Text(), Dir: absolutePath(dir), Scheduled: c.Bool("scheduled"), Node: here,
 		}
 		for _, k := range res.Kept {
 			complete.Lacking += k.Lacking

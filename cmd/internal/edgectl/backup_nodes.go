@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -14,6 +16,7 @@ import (
 	"edged/internal/text/units"
 	"edged/node/backup"
 	"edged/node/backup/lastbackup"
+	"edged/record"
 	"edged/transport/wire"
 
 	"github.com/urfave/cli/v2"
@@ -124,4 +127,25 @@ func leaveRoom(dir string, bytes int64) error {
 			bytesText(free), dir)
 	}
 	return nil
+}
+
+// nodeHere returns the node of this machine, or 0 if the command does not use its socket.
+func nodeHere(ctx context.Context, c *cli.Context, cl client.Admin) record.NodeID {
+	if localDial(c) == nil {
+		return 0
+	}
+	d, _ := cl.DescribeNode(ctx, record.NoNode) // After an error the id is 0.
+	return d.ID
+}
+
+// isLeftToAnotherBoard reports whether a timer has started this run on a board without the stick. Boards from one image
+// all have the timer.
+func isLeftToAnotherBoard(c *cli.Context, cl client.Admin, nodes []wire.Node, here record.NodeID, dir string) bool {
+	if _, err := os.Stat(dir); !c.Bool("scheduled") || !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	states := askLiveNodes(c.Context, cl, nodes, lastbackup.Get, struct{}{})
+	states = slices.DeleteFunc(states, func(s lastbackup.State) bool { return s.Time.IsZero() })
+	byTime := func(a, b lastbackup.State) int { return a.Time.Compare(b.Time) }
+	return len(states) > 0 && slices.MaxFunc(states, byTime).IsFreshFromAnother(here)
 }

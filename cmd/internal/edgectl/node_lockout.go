@@ -44,6 +44,10 @@ func cardText(lockout pairing.LockoutState, id record.NodeID) string {
 		return fmt.Sprintf("The cluster then locks out the keys on its card. The data there can still be read. "+
 			"If the card was stolen, run `edgectl node remove --stolen %d`.", id)
 	}
+	if lockout.OwnersKeys {
+		return "This removal locks nothing out, because the card has the keys of the image. Erase the card, after " +
+			"`edgectl put-back` has compared it with the cluster. " + pairing.OwnersRemedy + "."
+	}
 	return fmt.Sprintf("Its card must be erased, after `edgectl put-back` has compared it with the cluster: this "+
 		"removal changes no key, so any key on the card still opens the cluster, and the data can be read. "+
 		"If the card is out of your hands, run `edgectl node remove --stolen %d`.", id)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"edged/internal/finding"
+	"edged/internal/text/nodename"
 	"edged/node/address/holders"
 	"edged/node/address/nearest"
 	"edged/node/address/sharedaddr"
@@ -162,9 +163,13 @@ func surveyed(nodes []*metadata.Node, answers []*holding) []holders.Node {
 			hostsWithLease[nodes[i].Host] = true
 		}
 	}
+	names := nodename.Book{}
+	for _, node := range nodes {
+		names[node.ID] = node.Name
+	}
 	entries := make([]holders.Node, len(nodes))
 	for i, node := range nodes {
-		entry := holders.Node{Name: node.Name, Witness: node.Witness, Contact: holders.Away}
+		entry := holders.Node{Name: names.Of(node.ID), Witness: node.Witness, Contact: holders.Away}
 		isConnected := func(other *holding) bool { return other != nil && other.Connected[node.ID] }
 		switch answer := answers[i]; {
 		case answer != nil:

@@ -21,6 +21,7 @@ import (
 	"edged/internal/admin"
 	"edged/internal/system/statefile"
 	"edged/internal/text/brief"
+	"edged/record"
 )
 
 // The trouble has a file of its own.
@@ -55,6 +56,8 @@ type Backup struct {
 	Run string `json:"run,omitempty"`
 	// Dir is the directory of the backup, on the machine that has made it.
 	Dir string `json:"dir,omitempty"`
+	// Node is the node whose machine has made the backup, or 0 if that is not known.
+	Node record.NodeID `json:"node,omitempty"`
 	// Lacking counts the records that earlier generations hold, and the cluster lacks.
 	Lacking int64 `json:"lacking,omitempty"`
 	// Scheduled is true if a timer has started the run.
@@ -86,6 +89,12 @@ type State struct {
 	Backup
 	AgeSeconds int64  `json:"age_seconds"`      // -1: there was none
 	Device     string `json:"device,omitempty"` // of the node's data; see Disk
+}
+
+// IsFreshFromAnother reports whether the machine of another node than self makes the nightly backups.
+func (s State) IsFreshFromAnother(self record.NodeID) bool {
+	isFresh := s.AgeSeconds >= 0 && s.AgeSeconds <= int64(nightlyOverdue/time.Second)
+	return isFresh && s.Node != 0 && self != 0 && s.Node != self
 }
 
 // Store keeps the last Backup in a data directory. It is safe for concurrent use.

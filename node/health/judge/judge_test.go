@@ -180,3 +180,13 @@ func TestOpenPorts_blamesMQTTUsersOnlyForAPortOfMQTT(t *testing.T) {
 		}
 	}
 }
+
+func TestCluster_givesNoAdviceToRemoveABoardFromOneImage(t *testing.T) {
+	facts := threeNodes(wire.Status{MetadataLeader: 1}, wire.NodeDescription{}, wire.NodeDescription{})
+	for i := range facts.Metadata.Nodes {
+		facts.Metadata.Nodes[i].Name = "machine"
+		facts.Metadata.Nodes[i].Voter = true
+	}
+	wantSentences(t, facts, "machine (3) has been away for less than a minute. Nothing is lost. "+
+		"Check that it is running and reachable; if it is permanently lost, put in a spare board")
+}

@@ -6,6 +6,7 @@
 //	       └─> formation.go: enough new nodes agree ──> become ──────^
 //
 // joinerrors.go reports temporary failures to join. twin.go has the permanent ones: a duplicate or removed identity.
+// door.go is the side of the member that is asked.
 package join
 
 import (
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"edged/gossip"
+	"edged/internal/progress"
 	"edged/node/cluster"
 	"edged/node/config"
 	"edged/node/metadata"
@@ -34,6 +36,8 @@ type Node interface {
 	AskForm(ctx context.Context, m gossip.Member, msg metadata.Message) (from peer.Identity, answer metadata.Message, err error)
 	// AskIn asks a member of a cluster to admit this node. It returns the cluster id and the voters of its metadata.
 	AskIn(ctx context.Context, m gossip.Member) (cluster record.ClusterID, voters []record.NodeID, err error)
+	// Founded tells which features the other founders of a new cluster know, as far as this node has met them.
+	Founded(features map[record.NodeID]record.FeatureSet)
 	// StartHost starts the host of this node's replicas and sets it in the view.
 	StartHost(cluster record.ClusterID) error
 	// Announce gossips this node's State.
@@ -59,6 +63,8 @@ type Config struct {
 const (
 	retryInterval = 200 * time.Millisecond
 	askTimeout    = 2 * time.Second
+	// wholeSitePause is the interval while the site has all its nodes. A spare may wait for years.
+	wholeSitePause = 3 * time.Second
 )
 
 // Joiner is a node on its way into a cluster.
@@ -71,6 +77,8 @@ type Joiner struct {
 		state gossip.State
 		text  string
 		base  string // text without the join errors
+		// met has the features of the nodes that this node has met while forming.
+		met map[record.NodeID]record.FeatureSet
 	}
 	final    chan struct{}    // wakes Run when the proposal is final
 	warnings joinErrorLimiter // owned by Run
@@ -174,12 +182,18 @@ func (j *Joiner) step(ctx context.Context) (done bool, err error) {
 	if state != metadata.Accepted {
 		for _, m := range j.gossip.Members() {
 			if m.Alive && !m.Cluster.IsZero() && m.Node != j.Identity.Get().Node {
-				joined, reason, err := j.join(ctx, m)
+				joined, refusal, err := j.join(ctx, m)
 				if joined || err != nil {
 					return joined, err
 				}
-				if reason != "" {
-					joinErrors = append(joinErrors, reason)
+				if errors.Is(refusal, ErrSiteIsWhole) {
+					j.setState(gossip.StateJoining, "waiting, because "+withoutPorts(refusal), "")
+					progress.Sleep(ctx, wholeSitePause)
+					return false, nil
+				}
+				if refusal != nil {
+					const format = "node %d of cluster %v does not let this node in yet: %s"
+					joinErrors = append(joinErrors, fmt.Sprintf(format, m.Node, m.Cluster, withoutPorts(refusal)))
 				}
 			}
 		}
@@ -192,32 +206,32 @@ func (j *Joiner) step(ctx context.Context) (done bool, err error) {
 	return false, j.tickFormation(ctx, joinErrors)
 }
 
-// join asks a member of a cluster to admit this node. reason says why it was not admitted.
-func (j *Joiner) join(ctx context.Context, m gossip.Member) (joined bool, reason string, _ error) {
+// join asks a member of a cluster to admit this node. refusal says why it was not admitted.
+func (j *Joiner) join(ctx context.Context, m gossip.Member) (joined bool, refusal, _ error) {
 	call, cancel := context.WithTimeout(ctx, 2*askTimeout)
 	defer cancel()
 	cluster, voters, err := j.Node.AskIn(call, m)
 	switch {
 	case errors.Is(err, metadata.ErrNodeIDTaken), IsTwin(err): // permanent: a retry cannot help
-		return false, "", TwinError(err, j.Identity.Get().Node, j.Settings.DataDir)
+		return false, nil, TwinError(err, j.Identity.Get().Node, j.Settings.DataDir)
 	case errors.Is(err, metadata.ErrNodeBanned):
-		return false, "", RemovedError(j.Identity.Get().Node, j.Settings.DataDir)
+		return false, nil, RemovedError(j.Identity.Get().Node, j.Settings.DataDir)
 	case err != nil:
-		return false, fmt.Sprintf("node %d of cluster %v does not let this node in yet: %s", m.Node, m.Cluster, withoutPorts(err)), nil
+		return false, err, nil
 	}
 	if j.forming() {
 		if _, err := j.stepFormation(metadata.LetIn{Cluster: cluster}); err != nil {
-			return false, "", err
+			return false, nil, err
 		}
 		if state, _ := j.formation(); state != metadata.Joined {
-			return false, "", nil // the nodes are about to agree on a new cluster after all
+			return false, nil, nil // the nodes are about to agree on a new cluster after all
 		}
 	}
 	a := &partition.Assignment{Group: record.MetadataGroup, Machine: partition.MetadataLog, Learners: []record.ReplicaID{metadata.MetadataReplica(j.Identity.Get().Node)}}
 	for _, v := range voters {
 		a.Voters = append(a.Voters, metadata.MetadataReplica(v))
 	}
-	return true, "", j.becomeMember(ctx, cluster, a)
+	return true, nil, j.becomeMember(ctx, cluster, a)
 }
 
 // becomeMember makes the node a member. It starts the host, waits until the metadata replica is on disk, and only then writes

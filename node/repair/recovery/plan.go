@@ -238,8 +238,8 @@ func (s *survey) pauses(rescues []rescue) (cmds []metadata.Command, names []stri
 func (s *survey) describe(lost []record.NodeID, rescues []rescue) wire.RecoverPlan {
 	var plan wire.RecoverPlan
 	name := func(id record.NodeID) string {
-		if n := s.picture.Node(id); n != nil {
-			return n.Name
+		if s.picture.Node(id) != nil {
+			return cluster.NamesIn(s.picture).Of(id)
 		}
 		return id.String()
 	}

@@ -40,13 +40,13 @@ func (g *Guard) Removed(by Member) {
 	})
 }
 
-// isDrained reports whether the cluster has all records of this node, because the node is leaving and has handed them
-// over. The cluster ends the connections of such a node at once, so the node may never apply its own removal.
+// isDrained reports whether the cluster has all records of this node, because the node is a witness, or is leaving
+// and has handed them over. The cluster ends the connections of such a node at once, so the node may never apply its own removal.
 func (g *Guard) isDrained() bool {
 	p := g.node.Picture()
 	self := p.Node(g.id)
-	isLeaving := p.Banned(g.id) || (self != nil && self.Leaving)
-	if !isLeaving || len(p.ReplicasOn(g.id)) > 0 {
+	holdsNothing := p.Banned(g.id) || (self != nil && (self.Leaving || self.Witness))
+	if !holdsNothing || len(p.ReplicasOn(g.id)) > 0 {
 		return false
 	}
 	sets, err := stranded.Count(g.dir)

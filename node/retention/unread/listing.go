@@ -30,7 +30,7 @@ func (c *Counter) AllLosses(end bool) func(context.Context, struct{}) (loss.List
 		}
 		for _, answer := range fanout.Ask(ctx, rpc.Timeout, c.View.Picture().NodesSorted(), ask) {
 			if answer.Err != nil {
-				all.Unanswered = append(all.Unanswered, answer.Node.Name)
+				all.Unanswered = append(all.Unanswered, c.View.NodeText(answer.Node.ID))
 			}
 			all.Losses = append(all.Losses, answer.Value...)
 		}

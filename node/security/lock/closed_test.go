@@ -94,3 +94,15 @@ func TestReport_warnsOfAContainersGatewayAndSaysHowToEndTheWarning(t *testing.T)
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestReport_namesTheNodesThatHaveMQTTUsers(t *testing.T) {
+	withFile := closedNode()
+	withFile.ID, withFile.Name = 2, "pi2"
+	for i, p := range withFile.Ports {
+		withFile.Ports[i].NodesOnly = p.NodesOnly && p.Protocol != MQTT
+	}
+	c := Cluster{Nodes: []Node{closedNode(), withFile}}
+	if got := c.Report().Closed.What; !strings.HasSuffix(got, "by MQTT on pi2") || !c.RefusesMQTT(1) || c.RefusesMQTT(2) {
+		t.Error(got)
+	}
+}

@@ -7,6 +7,7 @@ import (
 
 	"edged/internal/finding"
 	"edged/node/config"
+	"edged/record"
 )
 
 // The codes of the warnings. Scripts read them.
@@ -140,7 +141,17 @@ func (c Cluster) closed() *Warning {
 	default:
 		w.What = "there are no users, so only the machines of the nodes are served"
 	}
+	byFile := c.ports(func(p Port) bool { return p.Protocol == MQTT && p.Password && !p.NodesOnly && !p.Loopback })
+	if len(byFile) > 0 {
+		w.What += "; the users of mqtt-users get in by MQTT on " + list(distinct(byFile, nodeOf))
+	}
 	return w
+}
+
+// RefusesMQTT reports whether an MQTT port of a node refuses other machines for lack of users.
+func (c Cluster) RefusesMQTT(id record.NodeID) bool {
+	refuses := func(p Port) bool { return p.Protocol == MQTT && p.NodesOnly }
+	return slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.ID == id && slices.ContainsFunc(n.Ports, refuses) })
 }
 
 // openGateways names the containers whose gateway may pass on any sender. The host's own clients come from the gateway

@@ -58,7 +58,7 @@ func narrow(cfg config.Config, data statefile.Dir, nw config.Network) (_ config.
 			return nw, "this node was paired over " + paired[0].Iface, nil
 		}
 	}
-	beside := only(besideCluster(cfg.Join, data, nw, all))
+	beside := only(besideCluster(cfg.JoinAddresses(), data, nw, all))
 	if p, err := cfg.Place(beside); err != nil || p.Provisional { // No evidence, or only of a container's network.
 		return nw, "", err
 	}

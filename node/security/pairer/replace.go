@@ -45,6 +45,8 @@ func (s *Service) Replace(ctx context.Context, req pairing.ReplaceRequest) (r pa
 
 func (s *Service) mayReplace(stolen record.NodeID) error {
 	switch {
+	case s.Settings().SignsItself():
+		return refuse("the cluster never replaces the authority of tls-ca-key. " + pairing.OwnersRemedy)
 	case !s.paired():
 		return refuse("the certificates of this node are not from pairing; run the command on a paired node, " +
 			`or see "Replace the authority" in the manual`)

@@ -135,22 +135,31 @@ func TestLedger_keepsRoomForNodes(t *testing.T) {
 	}
 }
 
-func TestMissedReplacement_bringsAnOlderLedgerToTheSavedKeys(t *testing.T) {
+func TestMissedChange_bringsAnOlderLedgerToTheSavedKeys(t *testing.T) {
 	backup := newCard(t)
 	trusted, removed := backup.ring().Newest(), backup.node()
 	saved := backup.replace(0).replace(0)
 	restored := card{t: t, l: backup.l, files: saved.files}
 	for range saved.l.Generation {
-		change, isMissed := MissedReplacement(restored.l, saved.files.Cert, saved.node())
+		change, isMissed := MissedChange(restored.l, saved.files.Cert, saved.node())
 		if !isMissed || change.Finish {
 			t.Fatalf("in generation %d: %v, %+v", restored.l.Generation, isMissed, change)
 		}
 		restored = restored.apply(change)
 	}
-	if _, isMissed := MissedReplacement(restored.l, saved.files.Cert, nil); isMissed {
+	if _, isMissed := MissedChange(restored.l, saved.files.Cert, nil); isMissed {
 		t.Error("a replacement is repeated twice")
 	}
 	if err := restored.node().CheckSignatureFrom(trusted); err != nil || !restored.l.Refuses(removed) {
 		t.Errorf("devices do not trust a new node, or the removed card is valid: %v", err)
+	}
+}
+
+func TestMissedChange_finishesAReplacementThatTheOwnerHadFinished(t *testing.T) {
+	backup := newCard(t).replace(0)
+	saved := backup.apply(certledger.Change{Generation: backup.l.Generation, Finish: true})
+	change, isMissed := MissedChange(backup.l, saved.files.Cert, saved.node())
+	if !isMissed || backup.apply(change).node().CheckSignatureFrom(saved.ring().Newest()) != nil {
+		t.Errorf("devices with the new authority do not trust a new node: %v, %+v", isMissed, change)
 	}
 }

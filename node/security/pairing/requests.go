@@ -47,6 +47,8 @@ type LockoutState struct {
 	Automatic    bool `json:"automatic"`     // the node is paired, so the cluster locks out each removed node
 	NewAuthority bool `json:"new_authority"` // a lockout replaces the authority
 	Done         bool `json:"done"`          // the node of the request is locked out
+	// OwnersKeys is true if each card has tls-ca-key, so that no command locks a card out.
+	OwnersKeys bool `json:"owners_keys,omitempty"`
 }
 
 // AllowRequest makes a certificate known, and exempts it from the revocation of its name.

@@ -206,7 +206,7 @@ func (tr *Trust) MayClose(ctx context.Context) (closed bool, err error) {
 		wg.Go(func() {
 			theirs, err := callProofs.Send(ctx, tr.Peers, node.ID, struct{}{})
 			if err != nil {
-				errs[i] = fmt.Errorf("%s has to be connected: %w", node.Name, err)
+				errs[i] = fmt.Errorf("%s has to be connected: %w", tr.View.NodeText(node.ID), err)
 				return
 			}
 			if theirs.Closed {

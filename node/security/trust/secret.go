@@ -145,6 +145,9 @@ func (tr *Trust) changeSecret(ctx context.Context) error {
 	switch {
 	case len(file) == 0:
 		return refuse("this cluster has no secret to change: set cluster-secret-file on each node")
+	case tr.Settings().SignsItself():
+		return refuse("the nodes are from one image, and a spare board would lack the new secret; " +
+			"change cluster-secret-file by reloads, and flash the spare boards again")
 	case plain:
 		return refuse("the cluster secret cannot be sent to the other nodes, because not all of them speak TLS. Change it by hand: add the new one as a second line to cluster-secret-file on each node and reload, then make it the first line, then take the old one away")
 	}
