@@ -143,7 +143,7 @@ type Value struct {
 	Name  string `json:"name"`
 	Text  string `json:"text"`
 	Unit  string `json:"unit"`
-	// LastSeen is when the value last came. It is 0 in the answer of release 0.12.
+	// LastSeen is when the value last came.
 	LastSeen int64 `json:"last_seen_ms,omitempty"`
 	// Main marks the values on the device's tile.
 	Main bool `json:"main"`

@@ -31,7 +31,7 @@ func (c statusCollector) Collect(out chan<- prometheus.Metric) {
 	status, err := c.status()
 	if err != nil {
 		// The node does not know its cluster, and 0 would claim that all partitions are well. The gauge of the peers
-		// stays, because the alert rules of 0.12 take a node without that gauge for an older node.
+		// stays, so that an alert on absent peers keeps its series.
 		out <- prometheus.MustNewConstMetric(peersAwayDesc, prometheus.GaugeValue, 0)
 		return
 	}

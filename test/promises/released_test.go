@@ -43,6 +43,9 @@ func numbered(number string) *past {
 // commitsFrom returns a released commit and all later commits.
 func commitsFrom(first *past) []*past { return releases[slices.Index(releases, first):] }
 
+// withdrawn has the names of the last release that are gone, each with its upgrade step in the changelog.
+var withdrawn = []string{"edgectl consume --late"}
+
 // compare checks lines against the list NAME.txt of the last release. Every line of that list has to be among them; new
 // lines are fine.
 func compare(t *testing.T, name string, lines []string) {
@@ -56,7 +59,7 @@ func compare(t *testing.T, name string, lines []string) {
 	}
 	file := filepath.Join("testdata", lastRelease.commit, "names", name+".txt")
 	for _, line := range readLines(t, file) {
-		if !slices.Contains(lines, line) {
+		if !slices.Contains(lines, line) && !slices.Contains(withdrawn, line) {
 			t.Errorf("%s has %q, which is gone or changed", file, line)
 		}
 	}

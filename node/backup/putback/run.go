@@ -248,7 +248,7 @@ func (j *job) findSummarised(ctx context.Context) (err error) {
 func (j *job) approve(ctx context.Context, plan *pass) error {
 	name := j.source.Topic
 	if j.ToBridges && !j.Past.ObeysMarks {
-		const text = "--to-bridges needs the right to describe the cluster, and a finished upgrade"
+		const text = "--to-bridges needs the right to describe the cluster"
 		return fmt.Errorf("%s: %w", text, record.ErrRefused)
 	}
 	ctx, cancel := context.WithTimeout(ctx, j.timeout)

@@ -34,7 +34,7 @@ type Source struct {
 type Request struct {
 	Source Source
 	Until  record.Offset
-	// Urgency is for Keeper.Save. Releases up to 0.12 ignore the field.
+	// Urgency is for Keeper.Save.
 	Urgency keeprule.Urgency
 	// DiskOf names the node whose disk needs the space, for keeprule.ForDisk. It is empty if that is unknown.
 	DiskOf string
@@ -96,7 +96,7 @@ type Online struct {
 	Boot    record.BootID
 	Conns   []uint64 // the numbers of all
 	Readers []Reader // those that wait for records of the Request
-	// Room is zero for a node that takes no clients, and for releases up to 0.12.
+	// Room is zero for a node that takes no clients.
 	Room SessionRoom
 }
 

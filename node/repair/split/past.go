@@ -24,8 +24,8 @@ type Past struct {
 	History History          `json:"history"`
 	// Bridges has the names of the MQTT bridges that read each topic.
 	Bridges map[string][]string `json:"bridges"`
-	// ObeysMarks is false only from a node of 0.12 whose upgrade is not finished. Otherwise all nodes
-	// obey the marks by which put-back directs records to bridges and upstream.
+	// ObeysMarks is true in each answer, and false in the zero Past of a user who may not ask. Only with it does
+	// put-back direct records to bridges and upstream.
 	ObeysMarks bool `json:"obeys_marks"`
 }
 

@@ -18,7 +18,9 @@ func main() {
 }
 
 func count(ctx context.Context, nodes []string) error {
-	c, err := client.New(client.Config{Nodes: nodes, StopAtWrongNodes: true})
+	c, err := client.New(client.Config{
+		Nodes: nodes, StopAtWrongNodes: true, User: "counter", Password: os.Getenv("PASSWORD"),
+	})
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Package names uses each name that embed.md of release 0.12 mentions, with the type that it had.
+// Package names uses each name that embed.md of release 0.13 mentions, with the type that it had.
 package names
 
 import (
