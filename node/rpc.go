@@ -115,6 +115,9 @@ func (n *Node) handleJoin(ctx context.Context, from peer.Identity, info metadata
 	if c == nil || p.ClusterID().IsZero() {
 		return joinAnswer{}, record.ErrNotReady
 	}
+	if len(p.Features()) == 0 {
+		return joinAnswer{}, record.ErrNotReady // Only a cluster that has its features knows a new node for a spare.
+	}
 	if info.ID != from.Node || info.Instance != from.Instance {
 		return joinAnswer{}, fmt.Errorf("node %d asks for node %d: %w", from.Node, info.ID, record.ErrRefused)
 	}

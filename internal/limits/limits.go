@@ -26,6 +26,8 @@ const (
 	Users            Name = "users"
 	Rules            Name = "rules"
 	UserBytes        Name = "user_bytes"
+	Nodes            Name = "nodes"
+	Tombstones       Name = "tombstones"
 )
 
 // WarnPercent is the share from which a limit has a finding. The alert EdgedLimitNear has the same threshold.
@@ -56,6 +58,7 @@ const (
 	deleteGroups   = "edgectl group delete --pattern GLOB"
 	deleteTopics   = "edgectl topic delete --pattern GLOB"
 	removeUser     = "edgectl user remove NAME"
+	removeNode     = "edgectl node remove NODE"
 	removeRule     = "edgectl acl remove USER WHAT WHERE"
 )
 
@@ -74,6 +77,8 @@ var Table = []Limit{
 	{Users, "users", false, "new users are refused", removeUser, ""},
 	{Rules, "rules", false, "new rules are refused", removeRule, ""},
 	{UserBytes, "the bytes of users and rules", true, "new users and rules are refused", removeUser, ""},
+	{Nodes, "nodes, with the replaced nodes", false, "new nodes are refused", removeNode, ""},
+	{Tombstones, "replicas that absent nodes must still delete", false, "no replica can move", removeNode, ""},
 }
 
 // Bound says what sets the Room of a Use.

@@ -66,6 +66,8 @@ func sizes() map[limits.Name]string {
 		limits.Topics:           count(metadata.MaxTopics),
 		limits.Partitions:       count(metadata.MaxPartitions),
 		limits.Replicas:         count(metadata.MaxReplicasPerNode) + " on each node",
+		limits.Nodes:            count(metadata.MaxNodes) + ", with the replaced nodes",
+		limits.Tombstones:       count(metadata.MaxTombstones) + " replicas that absent nodes must still delete",
 	}
 	for _, use := range metadata.New(record.KnownFeatures).Picture().PolicyUses() {
 		all[use.Name] = count(use.Room)

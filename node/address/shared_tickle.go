@@ -13,7 +13,7 @@ func (r *Reach) newTickles() *staleconn.Tracker {
 }
 
 func (r *Reach) otherNodes() (others []staleconn.Node) {
-	for _, node := range r.view.Picture().NodesSorted() {
+	for _, node := range r.view.Members(r.view.Picture()) {
 		if node.ID != r.view.Self() {
 			deadFor := r.view.DeadFor(node.ID)
 			others = append(others, staleconn.Node{ID: node.ID, Witness: node.Witness, DeadFor: deadFor})

@@ -24,6 +24,9 @@ func (r *run) pauseCompaction(ctx context.Context, p *metadata.Picture, d time.D
 	defer cancel()
 	var all sync.WaitGroup
 	for _, node := range p.NodesSorted() {
+		if p.Retired(node) {
+			continue
+		}
 		all.Go(func() { _, _ = PauseCompaction.CallAt(ctx, r.Admin, node.NativeAddr, d) })
 	}
 	all.Wait()

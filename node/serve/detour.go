@@ -21,7 +21,7 @@ func (e *Elsewhere) Unfit() bool {
 // Detours returns where clients of a listener can go instead of this node; see kafka.Detours.
 func (e *Elsewhere) Detours(at kafka.Listener) (d kafka.Detours) {
 	v := e.srv.Node.Verdict()
-	for _, node := range e.srv.View.Picture().NodesSorted() {
+	for _, node := range e.srv.View.Members(e.srv.View.Picture()) {
 		endpoint, ok := e.srv.endpoint(at, node.ID, node.KafkaAddr)
 		if !ok || node.ID == e.srv.View.Self() {
 			continue

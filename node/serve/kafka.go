@@ -2,14 +2,15 @@ package serve
 
 import (
 	"context"
-	"edged/internal/login"
-	"edged/internal/quorum"
-	"edged/node/board"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"time"
+
+	"edged/internal/login"
+	"edged/internal/quorum"
+	"edged/node/board"
 
 	"edged/node/cluster"
 	"edged/node/metadata"
@@ -41,7 +42,7 @@ func (b kafkaBroker) Cluster(at kafka.Listener) kafka.Cluster {
 	up := srv.View.Up()
 	// Clients forget the brokers that an answer leaves out, and would then have only this node to ask.
 	mayBeCutOff := !srv.View.MayElect(record.MetadataGroup)
-	for _, node := range srv.View.Picture().NodesSorted() {
+	for _, node := range srv.View.Members(srv.View.Picture()) {
 		if !up[node.ID] && !mayBeCutOff && !srv.View.IsHiddenLeader(node.ID) {
 			continue
 		}

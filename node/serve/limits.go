@@ -9,10 +9,10 @@ import (
 	"edged/node/metadata"
 )
 
-// LimitUses returns the use of the limits on groups, topics, partitions and replicas. It asks no other node.
+// LimitUses returns the use of the limits on groups, topics, partitions, replicas and nodes. It asks no other node.
 func (srv *Server) LimitUses() []limits.Use {
-	ofTopics := usageOf(srv.View.Picture()).limitUses(srv.Settings.KafkaAutoCreate)
-	return append(srv.groups.limitUses(), ofTopics...)
+	p := srv.View.Picture()
+	return slices.Concat(srv.groups.limitUses(), usageOf(p).limitUses(srv.Settings.KafkaAutoCreate), p.NodeLimitUses())
 }
 
 // limitUses returns the use of the fullest coordinator that has a replica here. Followers count too, so that a change

@@ -115,7 +115,7 @@ func (g *Guide) WatchHolders(ctx context.Context, isReady func() bool) {
 			return
 		}
 		addr := g.Shared.Get()
-		nodes := g.View.Picture().NodesSorted()
+		nodes := g.View.Members(g.View.Picture())
 		if !addr.IsValid() || len(nodes) == 0 {
 			continue // A node that is in no cluster yet does not know whom to ask.
 		}

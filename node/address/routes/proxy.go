@@ -24,7 +24,7 @@ func (g *Guide) Proxies(at kafka.Listener) bool {
 		return false // The owner has set the addresses of a named listener.
 	}
 	isOutOfReach := func(node *metadata.Node) bool { return g.isOutOfReach(at, node.ID, node.KafkaAddr) }
-	return g.isAtSharedAddr(at) || slices.ContainsFunc(g.View.Picture().NodesSorted(), isOutOfReach)
+	return g.isAtSharedAddr(at) || slices.ContainsFunc(g.View.Members(g.View.Picture()), isOutOfReach)
 }
 
 // isAtSharedAddr reports whether a client has come to the shared address, with a lease or after it. An address that

@@ -99,7 +99,7 @@ func (m *Manager) orderRecoveries(ctx context.Context, note *recoveryNote) error
 		return nil
 	}
 	s := &survey{picture: m.View.Picture(), left: map[record.NodeID]bool{}, number: note.Number, current: note.Current}
-	for _, node := range s.picture.NodesSorted() {
+	for _, node := range m.View.Members(s.picture) {
 		s.left[node.ID] = true
 	}
 	if err := m.collectReports(ctx, s); err != nil {

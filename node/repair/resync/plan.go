@@ -297,6 +297,9 @@ func (s *survey) intact(part *metadata.Partition, best replica, marksKnown bool)
 // checkAllAnswered returns an error if any node may have a newer log of a group than the survey shows.
 func (s *survey) checkAllAnswered(g record.GroupID) error {
 	for _, n := range s.picture.NodesSorted() {
+		if s.picture.Retired(n) {
+			continue // It has given all its replicas to a spare.
+		}
 		if err := s.checkAnswered(g, n.ID); err != nil {
 			return err
 		}

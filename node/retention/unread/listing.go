@@ -28,7 +28,7 @@ func (c *Counter) AllLosses(end bool) func(context.Context, struct{}) (loss.List
 		ask := func(ctx context.Context, node *metadata.Node) ([]loss.Entry, error) {
 			return c.lossesOf(ctx, node.ID, end)
 		}
-		for _, answer := range fanout.Ask(ctx, rpc.Timeout, c.View.Picture().NodesSorted(), ask) {
+		for _, answer := range fanout.Ask(ctx, rpc.Timeout, c.View.Members(c.View.Picture()), ask) {
 			if answer.Err != nil {
 				all.Unanswered = append(all.Unanswered, c.View.NodeText(answer.Node.ID))
 			}

@@ -91,7 +91,7 @@ func (s *Service) replace(ctx context.Context, generation uint32, stolen record.
 // knowsMembers returns an error if a ledger lacks the key of a node that stays. A lone node has no link to lose, and
 // regainKeys gives it another key.
 func (s *Service) knowsMembers(l *certledger.Ledger, stolen record.NodeID) error {
-	nodes := s.View.Picture().NodesSorted()
+	nodes := s.View.Members(s.View.Picture())
 	if len(nodes) == 1 {
 		return nil
 	}
@@ -104,12 +104,12 @@ func (s *Service) knowsMembers(l *certledger.Ledger, stolen record.NodeID) error
 	return nil
 }
 
-// shareWithAll shares with every registered node but one, and returns the answers that came.
+// shareWithAll shares with every member but one, and returns the answers that came.
 func (s *Service) shareWithAll(ctx context.Context, ring *pairing.Keyring, but record.NodeID) map[record.NodeID]shareAnswer {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	answers := map[record.NodeID]shareAnswer{}
-	for _, n := range s.View.Picture().NodesSorted() {
+	for _, n := range s.View.Members(s.View.Picture()) {
 		if n.ID == but {
 			continue
 		}
@@ -133,7 +133,7 @@ func (s *Service) outcome(ctx context.Context, before *certledger.Ledger, stolen
 	}
 	answers, p := s.shareWithAll(ctx, ring, stolen), s.View.Picture()
 	r = s.describe(p, before, p.Ledger(), stolen)
-	for _, n := range p.NodesSorted() {
+	for _, n := range s.View.Members(p) {
 		if n.ID != stolen && !answers[n.ID].Trusts {
 			r.Away = append(r.Away, n.ID)
 		}

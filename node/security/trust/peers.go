@@ -76,7 +76,7 @@ func (tr *Trust) nodesMayBePlain() bool {
 
 // allSpeakTLS reports whether the cluster is complete, and every other node is connected by TLS.
 func (tr *Trust) allSpeakTLS() bool {
-	nodes := tr.View.Picture().NodesSorted()
+	nodes := tr.View.Members(tr.View.Picture())
 	return tr.View.CaughtUp() && len(nodes) >= tr.Settings().BootstrapExpect && !slices.ContainsFunc(nodes, func(n *metadata.Node) bool {
 		return n.ID != tr.View.Self() && encrypted(tr.peers.Conn(n.ID)) == nil
 	})

@@ -195,7 +195,7 @@ func (tr *Trust) Proofs() (a Proofs) {
 // other, and the cluster would split. closed is true if another node already knows of users.
 func (tr *Trust) MayClose(ctx context.Context) (closed bool, err error) {
 	mine := tr.Proofs()
-	nodes := tr.View.Picture().NodesSorted()
+	nodes := tr.View.Members(tr.View.Picture())
 	errs := make([]error, len(nodes))
 	var known atomic.Bool
 	var wg sync.WaitGroup
