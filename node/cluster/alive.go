@@ -76,3 +76,11 @@ func (v *View) DeadFor(id record.NodeID) time.Duration {
 func (v *View) Gossiped(id record.NodeID) bool {
 	return slices.ContainsFunc(v.gossip.Members(), func(m gossip.Member) bool { return m.Node == id && m.Alive })
 }
+
+// Outsiders returns the new nodes that have tried to get into a cluster for at least a time.
+func (v *View) Outsiders(atLeast time.Duration) []gossip.Member {
+	if v.gossip == nil { // A node that has stopped permanently never gets to Connect.
+		return nil
+	}
+	return v.gossip.Outsiders(atLeast)
+}

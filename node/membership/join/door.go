@@ -35,6 +35,8 @@ var errAskLeader = &record.Error{
 const (
 	// refusalLasts is how long a refused node is shown. Such a node asks again long before that.
 	refusalLasts = 30 * time.Second
+	// joinTakes is well above the time in which a node that fits the site gets in.
+	joinTakes = 20 * time.Second
 	// maxRefused bounds the refused nodes that a Door remembers.
 	maxRefused = 8
 )
@@ -120,10 +122,39 @@ func (d *Door) noteRefused(node metadata.NodeInfo) {
 	}
 }
 
-// Findings names the new nodes that wait. It returns one finding at most.
+// Findings names the new nodes that do not get in.
 func (d *Door) Findings() []finding.Finding {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	return append(d.waitingLocked(), d.unfitLocked()...)
+}
+
+// unfitLocked names the new nodes that gossip hears, and that do not get as far as this door. Only the leader of the
+// metadata names them, because a site without that leader lets no node in.
+func (d *Door) unfitLocked() []finding.Finding {
+	if d.view.MetadataLeader() != d.view.Self() {
+		return nil
+	}
+	var names []string
+	for _, m := range d.view.Outsiders(joinTakes) {
+		_, isWaiting := d.refused[m.Node]
+		if !isWaiting && d.view.Picture().Node(m.Node) == nil {
+			names = append(names, fmt.Sprintf("%.64q at %s, with edged %.32q", m.Name, m.Host, m.Version))
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	slices.Sort(names)
+	return []finding.Finding{{
+		Code: finding.NodeWaits, Severity: finding.Warning,
+		What: "a new node is refused: " + strings.Join(names[:min(len(names), maxRefused)], "; "),
+		Do:   "give the node this site's release, settings and keys; its log says what differs",
+	}}
+}
+
+// waitingLocked names the new nodes for which the site has no place.
+func (d *Door) waitingLocked() []finding.Finding {
 	var names []string
 	for id, r := range d.refused {
 		if time.Since(r.at) <= refusalLasts && d.view.Picture().Node(id) == nil {

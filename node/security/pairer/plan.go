@@ -151,7 +151,7 @@ func isRevoked(p *metadata.Picture, k certledger.Certificate) bool {
 func (s *Service) describe(p *metadata.Picture, before, after *certledger.Ledger, stolen record.NodeID) pairing.Replaced {
 	retired := after.Authorities[len(after.Authorities)-2]
 	r := pairing.Replaced{Replaced: true, Exposed: retired.Exposed, Full: before.Full(), Dir: s.dir().Path}
-	for _, n := range s.View.Members(p) {
+	for _, n := range p.NodesSorted() {
 		if n.ID != stolen {
 			r.Nodes = append(r.Nodes, n.Name)
 		}
