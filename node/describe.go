@@ -150,6 +150,8 @@ func (n *Node) describeDevice() wire.DeviceStatus {
 		Now: n.opts.Wall().UnixMilli(), RetentionPercent: int32(n.live.Load().RetentionPercent),
 	}
 	d.LastBackupRun = n.backups.LastRun()
+	d.NoDevice = f.NoDevice
+	d.MemoryLimitIgnored = budget.OverridesSetting
 	d.CardFlushesPerDay = f.CardFlushesPerDay
 	d.CardTBW = n.live.Load().CardBytes()
 	d.CPUWaitMicros = n.cpu.Wait().Microseconds()

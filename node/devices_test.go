@@ -4,9 +4,13 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"edged/node/devices"
 	"edged/record"
@@ -140,6 +144,19 @@ func TestDevices_stayDeadAndKeepTheRules(t *testing.T) {
 		const onlyCount = `{"count":1,"names":[],"devices":[]}`
 		if got, err := s.answer(mqtt.PUBLISH); !strings.HasSuffix(string(got), onlyCount) {
 			t.Errorf("joe gets %q, %v", got, err)
+		}
+	})
+}
+
+func TestDevices_areSavedDuringAShortRun(t *testing.T) {
+	t.Parallel()
+	virtualOnFiles(t, func(t *testing.T) {
+		n := startClusterWith(t, 1, func(_ *Config, o *Options) { o.FS = vfs.Default })[0]
+		publishNumbers(t, n, "plant/temp", false, 0, 3)
+		time.Sleep(5 * time.Minute)
+		saved, err := os.ReadFile(filepath.Join(n.cfg.DataDir, "devices.json"))
+		if !strings.Contains(string(saved), "plant/temp") {
+			t.Errorf("after a power cut, the next start would read the whole log again: %v", err)
 		}
 	})
 }

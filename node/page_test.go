@@ -100,7 +100,8 @@ func TestPage_marksTheHolderOfTheSharedAddress(t *testing.T) {
 		nodes, _ := startForLease(t, 3)
 		holdAt(t, nodes[1])
 		for _, n := range nodes {
-			awaitBody(t, n, "/api/leaders", fmt.Sprintf(`%q,"up":true,"holds":"127.0.0.1"`, nodes[1].cfg.NodeName))
+			holder := n.view.NodeText(nodes[1].view.Self())
+			awaitBody(t, n, "/api/leaders", fmt.Sprintf(`%q,"up":true,"holds":"127.0.0.1"`, holder))
 		}
 	})
 }

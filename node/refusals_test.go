@@ -225,8 +225,9 @@ func TestRefusals_areGatheredFromAllNodesAndNameBothAddressesOfATakeover(t *test
 		_, _, body := ask(t, nodes[0], "GET", "/api/refusals", "")
 		var got refusals.Listing
 		noErrors(t, json.Unmarshal([]byte(body), &got))
-		hasLine := len(got.Refusals) == 1 && got.Refusals[0].Node == nodes[1].cfg.NodeName
-		if !hasLine || got.Refusals[0].Client != "twin" || !slices.Equal(got.Missing, []string{nodes[2].cfg.NodeName}) {
+		nameOf := func(n *testNode) string { return nodes[0].view.NodeText(n.view.Self()) }
+		hasLine := len(got.Refusals) == 1 && got.Refusals[0].Node == nameOf(nodes[1])
+		if !hasLine || got.Refusals[0].Client != "twin" || !slices.Equal(got.Missing, []string{nameOf(nodes[2])}) {
 			t.Errorf("the answer is %s", body)
 		}
 	})

@@ -129,3 +129,46 @@ func TestLedger(t *testing.T) {
 		})
 	}
 }
+
+func TestLedger_showsALossForADayOfRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var saved []byte
+		open := func() *Ledger {
+			write := func(content []byte) error {
+				saved = content
+				return nil
+			}
+			return Open(Config{Saved: saved, Write: write, Event: func(string) {}, Clock: time.Now})
+		}
+		runs := 0
+		l := open()
+		l.Report(Loss{Kind: Upstream, Count: 1, Cause: "a test"})
+		for ; len(l.Findings()) > 0 && runs < 100; l = open() {
+			runs++
+			for range 8 * 60 {
+				time.Sleep(time.Minute)
+				err := l.Save(false)
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(64 * time.Hour) // The plug is pulled for a weekend.
+		}
+		if runs < 3 || runs > 6 {
+			t.Errorf("the loss shows for %d runs of 8 hours", runs)
+		}
+	})
+}
+
+func TestLedger_idleGroupsShareOneLineWithoutAnAlarm(t *testing.T) {
+	l := Open(Config{Event: func(string) {}, Clock: time.Now})
+	l.Report(OfIdleGroups(3))
+	l.Report(OfIdleGroups(4))
+	shown := l.Shown()
+	if len(shown) != 1 || !strings.HasPrefix(shown[0].String(), "idle consumer groups lost 7 unread records") {
+		t.Errorf("the losses are %v", shown)
+	}
+	if len(l.Findings()) > 0 || l.Total(Group) > 0 {
+		t.Errorf("the findings are %v, and the metric is %d", l.Findings(), l.Total(Group))
+	}
+}

@@ -47,6 +47,15 @@ type Loss struct {
 	Idle bool `json:"-"`
 }
 
+// OfIdleGroups returns the loss of idle groups that have given way at the limit of groups, with so many unread records.
+// Most such groups are abandoned, so all of them share one entry, which is no finding and counts in no metric.
+func OfIdleGroups(unread int64) Loss {
+	const cause = "their offsets gave way at the limit of groups; the log of the node names the groups"
+	return Loss{Kind: Group, Count: unread, Cause: cause}
+}
+
+func (l Loss) isOfIdleGroups() bool { return l.Kind == Group && l.Reader == "" }
+
 // String returns the loss as a sentence.
 func (l Loss) String() string {
 	who, what := "upstream", "record"
@@ -59,6 +68,9 @@ func (l Loss) String() string {
 		who = "the download from upstream"
 	case Group:
 		who = fmt.Sprintf("consumer group %q", l.Reader)
+	}
+	if l.isOfIdleGroups() {
+		who, what = "idle consumer groups", "unread record"
 	}
 	if what = units.Count(l.Count, what); l.AtMost {
 		what = "up to " + what

@@ -24,9 +24,10 @@ func newGate(t *testing.T) *Gate {
 	}
 	return New(t.Context(), Config{
 		View: cluster.NewView(1, 1, nil, record.KnownFeatures), Identity: identity, Trust: new(trust.Trust),
-		Started:  time.Now(),
-		Settings: func() *config.Config { return &config.Config{ClusterSecretFile: "secret"} },
-		Member:   func() error { return record.ErrNotReady },
+		Started:    time.Now(),
+		Settings:   func() *config.Config { return &config.Config{ClusterSecretFile: "secret"} },
+		Member:     func() error { return record.ErrNotReady },
+		AwaitsSite: func() error { return nil },
 	})
 }
 

@@ -25,6 +25,22 @@ const (
 type Budget struct {
 	Bytes  int64
 	Source string
+	// OverridesSetting is true if the owner has set more than the control group allows.
+	OverridesSetting bool
+}
+
+// Within returns a budget that the owner has set, unless the control group of the process allows less. The kernel
+// would then stall the process for each page, so the default counts. Within reads the files below root.
+func (b Budget) Within(root string) Budget {
+	limit := cgroupLimit(root)
+	if limit == 0 || b.Bytes <= limit {
+		return b
+	}
+	fitting := MachineBudget(root)
+	fitting.Source += fmt.Sprintf(", because %s asks for %d MiB, which is more than the control group allows",
+		b.Source, b.Bytes>>20)
+	fitting.OverridesSetting = true
+	return fitting
 }
 
 // MachineBudget returns a part of the memory that the control group or the machine has. It reads the files of /proc
@@ -32,12 +48,14 @@ type Budget struct {
 func MachineBudget(root string) Budget {
 	machine := procValue(root, "meminfo", "MemTotal:") << 10
 	if limit := cgroupLimit(root); limit > 0 && (machine == 0 || limit < machine) {
-		return Budget{max(limit/4*cgroupQuarters, LeastMemory), fmt.Sprintf("%d quarters of the control group's %d MiB", cgroupQuarters, limit>>20)}
+		source := fmt.Sprintf("%d quarters of the control group's %d MiB", cgroupQuarters, limit>>20)
+		return Budget{Bytes: max(limit/4*cgroupQuarters, LeastMemory), Source: source}
 	}
 	if machine > 0 {
-		return Budget{max(machine/machineShare, LeastMemory), fmt.Sprintf("a quarter of the machine's %d MiB", machine>>20)}
+		source := fmt.Sprintf("a quarter of the machine's %d MiB", machine>>20)
+		return Budget{Bytes: max(machine/machineShare, LeastMemory), Source: source}
 	}
-	return Budget{unknownMachine, "a default: the machine does not tell its memory size"}
+	return Budget{Bytes: unknownMachine, Source: "a default: the machine does not tell its memory size"}
 }
 
 // ResidentMemory returns the bytes of memory that this process has in RAM, 0 if the system does not say.

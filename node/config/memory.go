@@ -11,10 +11,10 @@ import (
 // control group of the process or the machine has.
 func (c Config) Budget() board.Budget {
 	if n, err := units.Bytes(c.MemoryLimit); err == nil && n > 0 {
-		return board.Budget{Bytes: n, Source: "memory-limit (" + c.Source("memory-limit") + ")"}
+		return board.Budget{Bytes: n, Source: "memory-limit (" + c.Source("memory-limit") + ")"}.Within("/")
 	}
 	if n, err := units.Bytes(os.Getenv("GOMEMLIMIT")); err == nil && n > 0 {
-		return board.Budget{Bytes: max(n, board.LeastMemory), Source: "$GOMEMLIMIT"}
+		return board.Budget{Bytes: max(n, board.LeastMemory), Source: "$GOMEMLIMIT"}.Within("/")
 	}
 	return board.MachineBudget("/")
 }

@@ -204,8 +204,12 @@ func (k *Keeper) Settled() error {
 	if !k.isSettled.Load() {
 		return notReady("the site file is not applied yet")
 	}
-	if found := k.trouble.Load(); found != nil && k.Awaited() != nil {
-		return refused("%s", found.What)
+	found := k.trouble.Load()
+	if found == nil || k.Awaited() == nil {
+		return nil
 	}
-	return nil
+	if !k.cfg.View.CaughtUp() { // Every site seems blank until its metadata is read.
+		return record.ErrNotReady
+	}
+	return refused("%s", found.What)
 }

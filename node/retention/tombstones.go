@@ -49,10 +49,6 @@ func (a tombstoneAge) advance(uptime time.Duration, retentionMs int64, compacted
 // tombstonesFile holds the ages between two runs of the node.
 var tombstonesFile = statefile.File[map[record.GroupID]tombstoneAge]{Name: "deletions.json", MaxBytes: 4 * mebibyte}
 
-// firstSave is the pause before the first save. Each later pause is twice as long, so an idle node hardly writes, and a
-// power cut loses about half of a run's uptime at most.
-const firstSave = time.Minute
-
 // tombstones holds the ages of all groups, and saves them. The compactor's lock guards it.
 type tombstones struct {
 	of  map[record.GroupID]tombstoneAge
@@ -73,8 +69,7 @@ func openTombstones(dir statefile.Dir) *tombstones {
 // save writes the ages of the groups that have tombstones, if a save is due or forced. If no group has tombstones, it
 // removes the file.
 func (t *tombstones) save(uptime time.Duration, force bool, hasTombstones func(record.GroupID) bool) error {
-	nextSave := 2*t.saved + firstSave
-	if !force && uptime < nextSave {
+	if !force && !statefile.IsDue(uptime, t.saved) {
 		return nil
 	}
 	t.saved = uptime

@@ -33,8 +33,8 @@ func TestTombstones_idleNodesHardlyWrite(t *testing.T) {
 		uptime     time.Duration
 		has, wrote bool
 	}{
-		{firstSave - 1, true, false}, {firstSave, true, true}, {3*firstSave - 1, true, false}, {3 * firstSave, true, true},
-		{7 * firstSave, false, false},
+		{time.Minute - 1, true, false}, {time.Minute, true, true}, {3*time.Minute - 1, true, false}, {3 * time.Minute, true, true},
+		{7 * time.Minute, false, false},
 	} {
 		_ = os.Remove(filepath.Join(dir, tombstonesFile.Name))
 		ts.of[1] = tombstoneAge{Clean: 5}

@@ -6,6 +6,7 @@ import (
 
 	"edged/internal/coordinator/consumergroup"
 	"edged/internal/limits"
+	"edged/internal/loss"
 	"edged/node/metadata"
 )
 
@@ -47,4 +48,24 @@ func (u usage) limitUses(autoPartitions int) []limits.Use {
 		use(limits.Partitions, u.partitions, metadata.MaxPartitions, u.nodes*autoPartitions),
 		use(limits.Replicas, u.replicas, metadata.MaxReplicasPerNode, metadata.AutoReplicas(u.nodes)*autoPartitions),
 	}
+}
+
+// reportUnread reports the records that a group had not read when it gave way. A partition without a replica on this
+// node counts as one such record, because the coordinator cannot wait for another node.
+func (srv *Server) reportUnread(offsets []consumergroup.Offset) {
+	var unread int64
+	for _, o := range offsets {
+		t := srv.View.Picture().Topic(o.Topic)
+		isOfTopic := t != nil && t.Partitions[0].Group == o.First && int(o.Partition) < len(t.Partitions)
+		if !isOfTopic || o.Offset < 0 {
+			continue
+		}
+		part := srv.View.Host().Lookup(t.Partitions[o.Partition].Group)
+		if part == nil {
+			unread++
+			continue
+		}
+		unread += int64(max(part.HighWatermark()-max(o.Offset, part.LogStart()), 0))
+	}
+	srv.Progress.Losses().Report(loss.OfIdleGroups(unread))
 }

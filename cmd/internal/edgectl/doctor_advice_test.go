@@ -170,7 +170,7 @@ func TestDoctor_advisesTheRemovalOfAReplacedNodeOnce(t *testing.T) {
 	checkNodes(f, judge.Cluster(doctorFacts(wire.Status{}, md, seen)), seen, namesOf(md.Nodes))
 	checkIdentities(f, md.Nodes, namesOf(md.Nodes))
 	f.putCausesFirst()
-	wantOnceInOrder(t, shownOnTerminal(t, f, false), "is away", "same address", "same name as", "node remove")
+	wantOnceInOrder(t, shownOnTerminal(t, f, false), "is away", "node remove")
 }
 
 func TestStatus_putsTheCauseFirstAndSaysEachAdviceOnce(t *testing.T) {

@@ -14,7 +14,8 @@ import (
 )
 
 const lossesHelp = `A loss is an acknowledged record that was dropped before an MQTT session, a
-bridge, upstream or a consumer group got it. The status shows it for 24 hours,
+bridge, upstream or a consumer group got it. The status shows it for 24 hours
+of running,
 or until --clear. Its events stay.`
 
 func lossesCommand() *cli.Command {

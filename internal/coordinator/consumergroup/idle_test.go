@@ -103,6 +103,20 @@ func TestIdleGroups_giveWayAtALimitTheOldestFirst(t *testing.T) {
 	}
 }
 
+func TestIdleGroups_thatGiveWayAreReportedWithTheirOffsets(t *testing.T) {
+	w := newWorld(t)
+	var reported []Offset
+	w.c.cfg.GaveWay = func(offsets []Offset) { reported = append(reported, offsets...) }
+	w.keepRecords(-1)
+	fillGroups(w, app, 0)
+	w.skip(8 * day)
+	w.commitAs(app, "new", 1, 0)
+	w.settle()
+	if len(reported) != 1 || reported[0].Topic != "v" || w.hasOffsets("g0") {
+		t.Errorf("the reported offsets are %+v", reported)
+	}
+}
+
 func TestIdleGroups_stayWithoutAClockAndAfterAFailedDeletion(t *testing.T) {
 	w := newWorld(t)
 	count := fillGroups(w, app, 4000)

@@ -1,6 +1,7 @@
 package routes
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -30,6 +31,9 @@ func TestSurveyed_tellsSilentFromAwayAndCountsAMachineOnce(t *testing.T) {
 		{Contact: holders.Answered, Holds: true},
 		{Contact: holders.Silent},
 		{Contact: holders.Away},
+	}
+	for i := range want {
+		want[i].Name = fmt.Sprint("node ", i+1)
 	}
 	if got := surveyed(nodes, answers); !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)

@@ -16,12 +16,12 @@ import (
 // TOML returns the text of a file. withUnit writes a value of a topic's setting, such as 7d for retention.ms.
 func (s Site) TOML(withUnit func(key, value string) string) string {
 	w := &writer{withUnit: withUnit}
-	fmt.Fprintf(w, "revision = %d\n", s.Revision)
+	w.printf("revision = %d\n", s.Revision)
 	for _, u := range s.Users {
 		w.user(u)
 	}
 	for _, t := range s.Topics {
-		fmt.Fprintf(w, "\n[topic.%s]\npartitions = %d\n", quotedKey(t.Name), t.Partitions)
+		w.printf("\n[topic.%s]\npartitions = %d\n", quotedKey(t.Name), t.Partitions)
 		for _, key := range slices.Sorted(maps.Keys(t.Settings)) {
 			w.line(quotedKey(key), w.readable(key, t.Settings[key]))
 		}
@@ -30,7 +30,7 @@ func (s Site) TOML(withUnit func(key, value string) string) string {
 		w.WriteString("\n# A site file cannot declare the following. Repeat it by hand on another site.\n")
 	}
 	for _, text := range s.Undeclared {
-		fmt.Fprintf(w, "# - %s\n", terminal.Escape(text))
+		w.printf("# - %s\n", terminal.Escape(text))
 	}
 	return w.String()
 }
@@ -40,7 +40,9 @@ type writer struct {
 	withUnit func(key, value string) string
 }
 
-func (w *writer) line(key, text string) { fmt.Fprintf(w, "%s = %s\n", key, quoted(text)) }
+func (w *writer) printf(format string, args ...any) { w.WriteString(fmt.Sprintf(format, args...)) }
+
+func (w *writer) line(key, text string) { w.printf("%s = %s\n", key, quoted(text)) }
 
 // readable returns a value with its unit, unless that would round the value.
 func (w *writer) readable(key, value string) string {
@@ -52,7 +54,7 @@ func (w *writer) readable(key, value string) string {
 }
 
 func (w *writer) user(u User) {
-	fmt.Fprintf(w, "\n[user.%s]\n", quotedKey(u.Name))
+	w.printf("\n[user.%s]\n", quotedKey(u.Name))
 	if u.Admin {
 		w.WriteString("admin = true\n")
 	}
@@ -74,7 +76,7 @@ func (w *writer) rules(key string, rules []rights.Rule) {
 		texts = append(texts, quoted(text))
 	}
 	if texts != nil {
-		fmt.Fprintf(w, "%s = [%s]\n", key, strings.Join(texts, ", "))
+		w.printf("%s = [%s]\n", key, strings.Join(texts, ", "))
 	}
 }
 

@@ -50,7 +50,8 @@ type Log struct {
 	// DiskOf names the node whose disk has set Crowded or Pressed. It is empty if that is unknown, and decides nothing.
 	DiskOf string
 
-	// ClockTrusted is true if the node's wall clock is trusted and has not stepped lately.
+	// ClockTrusted is true if the node's wall clock is trusted. Soon after a step of that clock, Settled has only
+	// the records whose arrival is known.
 	ClockTrusted bool
 }
 
