@@ -15,8 +15,7 @@ import (
 
 const lossesHelp = `A loss is an acknowledged record that was dropped before an MQTT session, a
 bridge, upstream or a consumer group got it. The status shows it for 24 hours
-of running,
-or until --clear. Its events stay.`
+of running, or until --clear. Its events stay.`
 
 func lossesCommand() *cli.Command {
 	return described(leaf("losses", "", "show which readers have lost records", []cli.Flag{
