@@ -146,6 +146,9 @@ func TestGreedy_aNewNodeWithTooSmallACardNamesALimitThatFits(t *testing.T) {
 		if len(found) != 1 || found[0].Code != finding.TopicStopped || spare.board.Disk.Full() {
 			t.Fatalf("the spare's findings are %v, and its disk is full: %v", found, spare.board.Disk.Full())
 		}
+		if !strings.Contains(found[0].What, "needs a larger card") {
+			t.Errorf("the finding says: %s", found[0].What)
+		}
 		if held := len(spare.view.Picture().ReplicasOn(spare.view.Self())); held < 7 {
 			t.Errorf("the spare has %d replicas, so the large topic keeps the others from moving", held)
 		}

@@ -47,7 +47,7 @@ func TestLock_showsWhatEachRunningNodeRequires(t *testing.T) {
 			want     lock.Needs
 		}{
 			{asked, lock.Kafka, lock.Needs{Password: true, TLS: true}},
-			{asked, lock.HTTP, lock.Needs{Password: true}},
+			{asked, lock.HTTP, lock.Needs{Password: true, TLS: true}},
 			{asked, lock.Nodes, lock.Needs{TLS: true, Certificate: true}},
 			{asked, lock.Gossip, lock.Needs{Secret: true}},
 			{strict, lock.Kafka, lock.Needs{Password: true, TLS: true, Certificate: true}},

@@ -171,6 +171,9 @@ func TestMQTTSignIn_anUnknownHostNameNeedsAPasswordOrTLS(t *testing.T) {
 	if err := addUser(t, n, "ann", "secret"); err != nil {
 		t.Fatal(err)
 	}
+	anonymous := rights.Rule{User: rights.AnonymousUser, Operation: rights.Write, Kind: rights.Message, Name: "plant/#"}
+	check(visitor{}, 1, "127.0.0.1", "127.0.0.1", "refused") // It could do nothing.
+	noErrors(t, errorOf(n.proposer.Propose(within(t), &metadata.ChangeRules{Add: []rights.Rule{anonymous}})))
 	check(ann, 0, name, name, "ok")
 	check(ann, 1, name, name, "ok")
 	check(ann, 2, name, name, "421")

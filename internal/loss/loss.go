@@ -60,6 +60,8 @@ func (l Loss) isOfIdleGroups() bool { return l.Kind == Group && l.Reader == "" }
 func (l Loss) String() string {
 	who, what := "upstream", "record"
 	switch l.Kind {
+	case oldImage:
+		return l.Cause
 	case Session:
 		who, what = fmt.Sprintf("MQTT client %q", l.Reader), "message"
 	case Bridge:

@@ -35,6 +35,7 @@ const (
 	KeepAlive Kind = "keep_alive" // The client was silent for too long.
 	TakenOver Kind = "taken_over" // Another connection has the client's id.
 	NotLeader Kind = "not_leader" // The client has ignored its redirects.
+	Outage    Kind = "outage"     // The node could not store the client's messages or its session.
 )
 
 // Refusal says who was turned away, and why. No field may hold a password or a payload.

@@ -69,13 +69,22 @@ func (d *Disk) Stalled() time.Duration {
 // SlowSyncs returns how many syncs of the log took long.
 func (d *Disk) SlowSyncs() int64 { return d.slowSyncs.Load() }
 
+// volatileKinds names the file systems whose files may not outlast a boot, by their numbers in statfs(2).
+var volatileKinds = map[uint32]string{0x01021994: "tmpfs", 0x858458f6: "ramfs", 0x794c7630: "overlay"}
+
+// IsInMemory reports whether a directory lies on a file system that a reboot erases.
+func IsInMemory(dir string) bool {
+	kind := volatileKinds[fileSystemOf(dir)]
+	return kind == "tmpfs" || kind == "ramfs"
+}
+
 // VolatileText returns a warning if dir is on a volatile file system, and "" otherwise. The node still starts: a trial
 // may run in memory.
 func VolatileText(dir string) string { return strings.Join(finding.Lines(VolatileFindings(dir)), "") }
 
 // VolatileFindings is VolatileText as a finding. It returns one at most.
 func VolatileFindings(dir string) []finding.Finding {
-	kind := map[uint32]string{0x01021994: "tmpfs", 0x858458f6: "ramfs", 0x794c7630: "overlay"}[fileSystemOf(dir)] // see statfs(2)
+	kind := volatileKinds[fileSystemOf(dir)]
 	if kind == "" {
 		return nil
 	}

@@ -33,6 +33,9 @@ func (a attempt) properties() mqtt.Properties {
 	return mqtt.Properties{{ID: mqtt.UserProperty, Name: envelope.Name}}
 }
 
+// offersEnvelopes reports whether the bridge begins with the offer of envelopes.
+func (s *Spec) offersEnvelopes() bool { return s.Protocol == mqtt.V5 && s.Limits != LimitsAWS }
+
 // mayRefuseOffer reports whether a broker that takes no user property in CONNECT may answer with a code.
 func mayRefuseOffer(code mqtt.Code) bool {
 	return code == mqtt.Malformed || code == mqtt.ProtocolError || code == mqtt.Refused
@@ -47,6 +50,8 @@ type dialer struct {
 	firstTry     time.Time
 	probeAt      time.Time // zero unless a probe of the first address is to come
 	wasConnected bool
+	// isOnFirstTry is true from the start of a run until an attempt fails or a connection ends.
+	isOnFirstTry bool
 	failures     int   // the weight of what has failed since a connection worked
 	unanswered   int   // attempts in a row with the bit for bridges that got no CONNACK
 	plainWorks   bool  // the remote broker was seen to take a connection without that bit, or to refuse the bit
@@ -70,7 +75,7 @@ func (d *dialer) connectIfDue(hasWork bool) {
 		d.firstTry = d.now
 	}
 	private := d.spec.Protocol != mqtt.V5 && d.spec.TryPrivate && !isAWS && d.unanswered < 2
-	offers := d.spec.Protocol == mqtt.V5 && !isAWS && !d.refusesOffer
+	offers := d.spec.offersEnvelopes() && !d.refusesOffer
 	d.connecting = &attempt{private: private, plainWill: d.plainWill, offers: offers}
 	d.plainWill = false
 	d.fx.connect = d.connecting

@@ -17,6 +17,8 @@ import (
 // For example, somebody switches relay/1 during an outage, at offset 70. The next connection finds the end at 90, so it
 // drops that command, even if it reaches the command only behind a backlog of other rules.
 
+// The first try of a node that has just started counts from that start, so that a restart with the link up drops nothing.
+
 // endUnknown is link.newFrom while the runner looks for the end of a source.
 const endUnknown = anywhere
 
@@ -60,6 +62,13 @@ func (m *machine) foundNew(s *source, from record.Offset) {
 	m.dropOld()
 }
 
+// failedToConnect reports an attempt that has failed.
+func (m *machine) failedToConnect(err error) {
+	m.failed(err)
+	m.isOnFirstTry = false
+	m.dropOld()
+}
+
 // knowsEnd reports whether the connection can tell the new messages of a source.
 func (l *link) knowsEnd(s *source) bool {
 	from, hasAsked := l.newFrom[s]
@@ -72,7 +81,7 @@ func (m *machine) isOld(it *item) bool {
 	case !it.onlyNew:
 		return false
 	case m.link == nil:
-		return true
+		return !m.isOnFirstTry || m.outsideHours()
 	case it.isValue():
 		return false
 	}

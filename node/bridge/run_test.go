@@ -214,6 +214,8 @@ func (g *rig) End(ctx context.Context, src Source) (record.Offset, error) {
 	return end, err
 }
 
+func (g *rig) SinceStart(Source) record.Offset { return anywhere }
+
 func (g *rig) Poll(ctx context.Context, src Source, from record.Offset) (Piece, error) {
 	return g.Read(ctx, src, from)
 }

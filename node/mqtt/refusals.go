@@ -68,6 +68,11 @@ func causeOf(err error, isAccepted bool) refusals.Cause {
 	if explained, ok := errors.AsType[*explainedError](err); ok {
 		return explained.cause
 	}
+	for _, outage := range []error{record.ErrDiskFull, record.ErrNoLeader} {
+		if errors.Is(err, outage) {
+			return outageCause
+		}
+	}
 	kind, reason := classify(err)
 	code := mqttsession.CodeOf(err)
 	// The standard gives most errors about a topic the reason code of any broken packet.

@@ -2,12 +2,15 @@ package retention
 
 import (
 	"fmt"
+	"slices"
 
 	"edged/internal/finding"
 	"edged/internal/finding/subject"
 	"edged/node/board"
+	"edged/node/cluster"
 	"edged/node/retention/keeprule"
 	"edged/partition"
+	"edged/record"
 )
 
 // greedText says why a topic gets no more space on a node.
@@ -63,9 +66,20 @@ func (m *Manager) stoppedTopics() map[string]finding.Finding {
 		if len(at.Partition.Replicas) > 1 {
 			effect = "this node stores no more of it, and its new records are refused unless most of its replicas have room"
 		}
-		found[at.Topic.Name] = finding.Failed(finding.TopicStopped, greedText(at.Topic.Name, "the disk")+": "+effect, "")
+		what := greedText(at.Topic.Name, "the disk") + ": " + effect
+		if m.isCopying(g) {
+			what = "the disk is too small for a copy of topic " + at.Topic.Name + ", so this node needs a larger card, " +
+				"or the topic a smaller limit"
+		}
+		found[at.Topic.Name] = finding.Failed(finding.TopicStopped, what, "")
 	}
 	return found
+}
+
+// isCopying reports whether the replica on this node is new, and has no vote yet.
+func (m *Manager) isCopying(g record.GroupID) bool {
+	part := m.view.Host().Lookup(g)
+	return part != nil && !slices.Contains(cluster.NodesOf(part.View().Voters), m.view.Self())
 }
 
 // fillingTopic returns a finding for the steady stream that will fill the disk, by name, or nil.

@@ -17,6 +17,7 @@ import (
 	"edged/node/backup"
 	"edged/node/backup/lastbackup"
 	"edged/node/backup/putback"
+	"edged/node/board"
 	"edged/record"
 	"edged/transport/wire"
 
@@ -186,6 +187,9 @@ func copyCluster(
 	if own {
 		res.Warnings = append(res.Warnings,
 			"warning: "+dir+" is on the same device as the node's data, and is lost with it; is its disk mounted?")
+	}
+	if board.IsInMemory(dir) {
+		res.Warnings = append(res.Warnings, "warning: "+dir+" is in memory (tmpfs), so a reboot erases this backup")
 	}
 	return res, own, err
 }

@@ -90,6 +90,7 @@ type describedGroup struct {
 	Leader     string             `json:"leader"`
 	Members    []wire.GroupMember `json:"member_list"`
 	Offsets    []lag.Partition    `json:"offsets"`
+	Owners     []wire.GroupOwner  `json:"owners,omitempty"`
 }
 
 func groupDescribe(c *cli.Context) error {
@@ -101,7 +102,7 @@ func groupDescribe(c *cli.Context) error {
 		}
 		g := describedGroup{
 			GroupListing: d.GroupListing, Protocol: d.Protocol, Generation: d.Generation, Leader: d.Leader,
-			Members: append([]wire.GroupMember{}, d.Members...), Offsets: lag.Partitions(&d),
+			Members: append([]wire.GroupMember{}, d.Members...), Offsets: lag.Partitions(&d), Owners: d.Owners,
 		}
 		names := askNames(ctx, cl)
 		md, _ := cl.Metadata(ctx, nil) // Without the metadata, all leaders share one queue.
@@ -133,6 +134,9 @@ func each(n int, fn func(i int)) {
 func printGroup(w io.Writer, g *describedGroup, names nodeNames) error {
 	fmt.Fprintf(w, "group %s is %s, type %s, protocol %s, generation %d, coordinator %s\n",
 		printable(g.Group), g.State, printable(groupType(g.GroupListing)), orDash(printable(g.Protocol)), g.Generation, names.of(g.Coordinator))
+	for _, o := range g.Owners {
+		_, _ = fmt.Fprintf(w, "its reading of topic %s belongs to user %s\n", printable(o.Topic), printable(o.User))
+	}
 	if len(g.Members) > 0 {
 		t := newTable("CLIENT", "HOST", "INSTANCE", "PARTITIONS", "MEMBER")
 		for _, m := range g.Members {

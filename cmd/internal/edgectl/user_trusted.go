@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"edged/client"
+	"edged/internal/rights"
 	"edged/internal/text/units"
 	"edged/node/security/certs"
 	"edged/node/security/lock"
@@ -158,4 +159,26 @@ func (s stillTrusted) print(w io.Writer) {
 		fmt.Fprintf(&b, "  → to remove: %s\n", kind.remove)
 	}
 	_, _ = io.WriteString(w, b.String()) // The user exists, whether or not the list can be written.
+}
+
+// askShutListeners names the MQTT listeners whose anonymous clients the first user shuts out. A failed request names
+// none, and askStillTrusted reports it.
+func askShutListeners(c *cli.Context, cl client.Admin, users wire.Users) (warnings []string) {
+	isForAnonymous := func(r wire.Rule) bool { return r.User == rights.AnonymousUser }
+	if len(users.Users) > 0 || slices.ContainsFunc(users.Rules, isForAnonymous) {
+		return nil
+	}
+	ctx, cancel := countContext(c)
+	defer cancel()
+	cluster, _ := lock.Describe.Call(ctx, cl, struct{}{})
+	for _, n := range cluster.Nodes {
+		for _, port := range n.Ports {
+			if port.NeedsAnonymousRule {
+				const format = "port %d of %s now refuses its anonymous MQTT clients, until you type: " +
+					"edgectl acl allow %s write FILTER"
+				warnings = append(warnings, fmt.Sprintf(format, port.Number, printable(n.Name), rights.AnonymousUser))
+			}
+		}
+	}
+	return warnings
 }

@@ -15,10 +15,11 @@ import (
 const CallLosses = rpc.Call[bool, []loss.Entry](rpc.Losses)
 
 func (c *Counter) ownLosses(end bool) []loss.Entry {
+	oldImage := c.Ledger.OldImage()
 	if !end {
-		return c.Ledger.Shown()
+		return append(c.Ledger.Shown(), oldImage...)
 	}
-	return c.Ledger.End()
+	return append(c.Ledger.End(), oldImage...)
 }
 
 // AllLosses returns the handler of loss.List, or with end that of loss.Clear.

@@ -64,6 +64,8 @@ type Port struct {
 	Needs
 	// Anonymous means that an MQTT client may do without a password, and then has the rules for anonymous clients.
 	Anonymous bool `json:"anonymous"`
+	// NeedsAnonymousRule means that, with users, anonymous clients get in only if a rule names them.
+	NeedsAnonymousRule bool `json:"needs_anonymous_rule,omitempty"`
 	// NodesOnly means that there are no users yet, and that the port refuses all machines but those of the nodes.
 	NodesOnly bool `json:"nodes_only,omitempty"`
 	// PublicAnonymous means that an MQTT listener takes anonymous clients at the node's public address.

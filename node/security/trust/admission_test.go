@@ -39,7 +39,7 @@ func TestAdmit_byPortAndRequirement(t *testing.T) {
 		"open":               {rules{}, forClients, none, "plain local secret tls client node"},
 		"tls":                {ownTLS, forClients, none, "local tls client node"},
 		"the stricter":       {clusterCert, forClients, none, "local client node"},
-		"HTTP, own tls":      {ownTLS, forHTTP, none, "plain local tls client node"},
+		"HTTP, own tls":      {ownTLS, forHTTP, none, "local tls client node"},
 		"HTTP, cluster tls":  {clusterTLS, forHTTP, none, "local tls client node"},
 		"health":             {clusterCert, forAnything, none, "plain local tls client node"},
 		"tls=optional":       {clusterCert, forClients, mqttlistener.Spec{TLS: "optional"}, "plain local tls client node"},
