@@ -12,6 +12,19 @@
 // and is in the log exactly once. An Ack with an error that errors.Is record.ErrTimeout
 // or record.ErrInterrupted may or may not be in the log; any other error means that it is not.
 //
+// # TLS
+//
+// With the file edged-ca.crt of a cluster that requires TLS:
+//
+//	pem, err := os.ReadFile("edged-ca.crt")
+//	roots := x509.NewCertPool()
+//	roots.AppendCertsFromPEM(pem)
+//	dialer := tls.Dialer{Config: &tls.Config{RootCAs: roots}}
+//	c, err := client.New(client.Config{
+//		Nodes: []string{"pi1.local:7400"},
+//		Dial:  func(ctx context.Context, addr string) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", addr) },
+//	})
+//
 // # Use it in your own program
 //
 // The module is called edged and is not published, so your go.mod has to say where your checkout

@@ -18,7 +18,7 @@ import (
 )
 
 // maxFirstSyncs bounds the syncs of a new node before its first acknowledgement. On a card each sync takes 30 ms.
-const maxFirstSyncs = 75
+const maxFirstSyncs = 60
 
 // watchSyncs returns a disk that calls beforeSync with the path of each file or directory that is synced.
 func watchSyncs(disk vfs.FS, beforeSync func(path string)) vfs.FS {

@@ -120,7 +120,7 @@ func (p *pass) readLog(ctx context.Context, l log) error {
 			})
 			if w.full() {
 				failure = p.finish(ctx, state, w)
-				w = newWindow(compacted)
+				w = w.next()
 			}
 			if failure != nil {
 				return failure

@@ -18,6 +18,9 @@ import (
 const (
 	maxWindowRecords = 1 << 16
 	maxWindowBytes   = 16 << 20
+	// Each window of a compacted topic is compared with the whole topic. Other windows are compared only with the
+	// records of their time, so they are this many times smaller.
+	smallWindowShare = 3
 	// headerBytes is the memory of a header without its key and value.
 	headerBytes = 40
 )
@@ -119,7 +122,7 @@ type window struct {
 	entries []entry
 	bytes   int64
 	times   times
-	// unmatched has the indexes of the entries that no record of the topic has matched yet.
+	// unmatched has the indexes of the entries that no record of the topic has matched yet; see index.
 	unmatched map[digest][]int
 	// keys is nil unless the topic is compacted.
 	keys map[string]*keyState
@@ -142,7 +145,7 @@ type keyState struct {
 }
 
 func newWindow(compacted bool) *window {
-	w := &window{times: noTimes, unmatched: map[digest][]int{}, putAt: map[record.Offset]bool{}}
+	w := &window{times: noTimes, putAt: map[record.Offset]bool{}}
 	if compacted {
 		w.keys = map[string]*keyState{}
 	}
@@ -167,11 +170,7 @@ func (w *window) add(e entry) {
 	e.Headers = headers
 
 	// The topic has the stored time if it has taken the record itself, and the true time after an earlier run.
-	for _, timestamp := range slices.Compact([]int64{e.Timestamp, e.trueTime}) {
-		sum := digestOf(&e.Record, timestamp)
-		w.unmatched[sum] = append(w.unmatched[sum], len(w.entries))
-		w.times = w.times.with(timestamp)
-	}
+	w.times = w.times.with(e.Timestamp).with(e.trueTime)
 	if w.keys != nil && e.Key != nil {
 		w.keys[string(e.Key)] = &keyState{lastEntry: len(w.entries), lastOffset: endOfAll}
 	}
@@ -181,7 +180,33 @@ func (w *window) add(e entry) {
 	w.entries = append(w.entries, e)
 }
 
-func (w *window) full() bool { return len(w.entries) >= maxWindowRecords || w.bytes >= maxWindowBytes }
+func (w *window) full() bool {
+	share := 1
+	if w.keys == nil {
+		share = smallWindowShare
+	}
+	return len(w.entries) >= maxWindowRecords/share || w.bytes >= int64(maxWindowBytes/share)
+}
+
+// next returns an empty window that takes over the memory of this one.
+func (w *window) next() *window {
+	next := newWindow(w.keys != nil)
+	clear(w.entries)
+	next.entries = w.entries[:0]
+	return next
+}
+
+// index fills unmatched. A topic that has no records of the window's time spares that work.
+func (w *window) index() {
+	w.unmatched = make(map[digest][]int, len(w.entries))
+	for i := range w.entries {
+		e := &w.entries[i]
+		for _, timestamp := range slices.Compact([]int64{e.Timestamp, e.trueTime}) {
+			sum := digestOf(&e.Record, timestamp)
+			w.unmatched[sum] = append(w.unmatched[sum], i)
+		}
+	}
+}
 
 // concerns returns the timestamps of the topic's records that can change a verdict.
 func (w *window) concerns() times {
@@ -267,6 +292,9 @@ func (w *window) match(r *record.Record) bool {
 	timestamp := max(r.Timestamp, record.NoTimestamp)
 	if !w.times.overlaps(times{timestamp, timestamp}) {
 		return false
+	}
+	if w.unmatched == nil {
+		w.index()
 	}
 	sum := digestOf(r, timestamp)
 	for len(w.unmatched[sum]) > 0 {

@@ -51,6 +51,7 @@ type Chart struct {
 	chosen   map[seriesID]int64 // see Query
 	crowded  bool               // MaxSeries left out readings of the range
 	byName   map[[2]string]*Series
+	keys     map[keyID]bool // of Series and of chosen
 	wants    func(key, field string) bool
 	splitter fields.Splitter
 	now      int64 // See Query.
@@ -76,6 +77,10 @@ type Series struct {
 // newChart returns an empty chart. With hourly its points are whole hours.
 func newChart(q Query, hourly bool) *Chart {
 	c := &Chart{From: min(q.From, maxTime-1), To: min(q.To, maxTime), byName: map[[2]string]*Series{}, wants: q.Field, chosen: q.chosen}
+	c.keys = map[keyID]bool{}
+	for id := range q.chosen {
+		c.keys[id.key()] = true
+	}
 	c.now = cmp.Or(q.now, maxTime)
 	c.pieceMs = hour
 	c.maxPieces = piecesWithin(q.MaxBytes)
@@ -123,6 +128,7 @@ func (c *Chart) merge(key, field []byte, slot int, stat summary.Stat) {
 		}
 		s = &Series{Key: string(key), Field: string(field), id: id, stats: make([]summary.Stat, len(c.starts)+1)}
 		s.pieces = map[pieceID]*summary.Stat{}
+		c.keys[id.key()] = true
 		c.Series, c.byName[[2]string{s.Key, s.Field}] = append(c.Series, s), s
 	}
 	s.stats[slot].Merge(stat)
@@ -132,14 +138,33 @@ func (c *Chart) merge(key, field []byte, slot int, stat summary.Stat) {
 	}
 }
 
+// weightOf returns for how many records the next record of a key counts. It is 0 if the record need not be parsed, and
+// above 1 only for a key that has no place in the chart, whose records count for the tally alone.
+func (c *Chart) weightOf(key []byte, slot int) int64 {
+	id := keyIDOf(key)
+	switch {
+	case c.keys[id], !c.crowded:
+		return 1
+	case c.chosen != nil, slot == 0:
+		return 0
+	}
+	return c.tally.sample(id)
+}
+
 func (c *Chart) addRecord(r *record.Record) {
 	slot := c.slot(r.Timestamp)
 	if slot < 0 {
 		return
 	}
+	weight := c.weightOf(r.Key, slot)
+	if weight == 0 {
+		return
+	}
 	whole := c.splitter.Split(r.Value, func(f fields.Field) {
 		if v, ok := f.Level(); ok {
-			c.merge(r.Key, f.Name, slot, summary.Reading(r.Timestamp, v, f.IsState()))
+			reading := summary.Reading(r.Timestamp, v, f.IsState())
+			reading.Count *= weight
+			c.merge(r.Key, f.Name, slot, reading)
 		}
 	})
 	c.Truncated = c.Truncated || (!whole && slot > 0)

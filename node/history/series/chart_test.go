@@ -3,6 +3,7 @@ package series
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,5 +75,25 @@ func TestTally_staysBoundedAndKeepsTheFrequent(t *testing.T) {
 	size := len(all.readings)
 	if all.keep(1); size > maxTally || all.order[0] != 0 {
 		t.Error(size, all.readings)
+	}
+}
+
+func TestChart_findsAFrequentKeyAmongThousands(t *testing.T) {
+	const keys, rounds = 2000, 30
+	fill := func(chosen map[seriesID]int64) *Chart {
+		c := newChart(Query{From: hour, To: 2 * hour, Points: 10, MaxBytes: 1 << 30, chosen: chosen}, false)
+		for i := range keys * rounds {
+			key := fmt.Append(nil, "plant/", i%keys)
+			if i > keys && i%(keys/3) == 0 {
+				key = []byte("plant/busy")
+			}
+			c.addRecord(&record.Record{Key: key, Value: []byte("1"), Timestamp: hour + int64(i)})
+		}
+		return c
+	}
+	c := fill(fill(nil).better())
+	i := slices.IndexFunc(c.Series, func(s *Series) bool { return s.Key == "plant/busy" })
+	if len(c.Series) != MaxSeries || i < 0 || c.Series[i].total().Count != 87 || !c.crowded {
+		t.Errorf("the chart has %d series, and the frequent key is at %d", len(c.Series), i)
 	}
 }
