@@ -9,7 +9,7 @@ connecting=(recipes upgrades test-cache installation vulnerabilities)
 failing=(kafka-answers client-suites power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
 timed=(clients troubles pager processes site-stories full-tests races tests-32 planted-faults simulation)
-computing=(packages reproducible embedding mqtt-stories site-days fuzz)
+computing=(lint packages reproducible embedding mqtt-stories site-days fuzz)
 measuring=(finds-leader mqtt-clients overload pis bench-pi bench-processes bench-card bench-acks bench-peers bench-mqtt bench-charts bench-aged bench-growth)
 
 # A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
@@ -108,6 +108,9 @@ rig_upgrades() {
 	need strace
 	make test-upgrades
 }
+
+# The release becomes the linter's base, so none of its lines is checked later.
+rig_lint() { make lint; }
 
 rig_full_tests() { make test-full; }
 

@@ -15,7 +15,7 @@ import (
 func (p *past) withItsImports(t *testing.T, source []byte) []byte {
 	t.Helper()
 	text := string(source)
-	for _, row := range readLines(t, filepath.Join(root, "mk", "moves.txt")) {
+	for _, row := range readLines(t, filepath.Join("testdata", "moves.txt")) {
 		before, after, _ := strings.Cut(row, " ")
 		_, err := os.Stat(filepath.Join(p.tree(t), before))
 		isCopied := strings.HasPrefix(after, "test/kit/")
