@@ -36,7 +36,7 @@ func TestIdentity_onFATRenamesOneCopyAtATime(t *testing.T) {
 			t.Fatal(err)
 		}
 		steps = nil
-		f.copiesAtOnce = copiesAtOnce(fileSystem)
+		f.hasAtomicRenames = hasAtomicRenames(fileSystem)
 		err = f.Update(func(id *Identity) { id.BootCounter++ })
 		if err != nil || !slices.Equal(steps, want) {
 			t.Errorf("on file system %x the steps are %q: %v", fileSystem, steps, err)
