@@ -10,7 +10,10 @@ failing=(kafka-answers client-suites power-cuts bridge-stories)
 emulating=(container openrc kernels arm-tests board)
 timed=(clients troubles pager processes site-stories full-tests races tests-32 planted-faults simulation)
 computing=(lint packages reproducible embedding mqtt-stories site-days fuzz)
-measuring=(finds-leader mqtt-clients overload pis bench-pi bench-processes bench-card bench-acks bench-peers bench-mqtt bench-charts bench-aged bench-growth)
+measuring=(finds-leader mqtt-clients overload pis bench-processes bench-card bench-aged bench-growth)
+
+# These rigs only refresh the manual's figures. make figures runs them, in place of all lanes.
+figures=(bench-pi bench-acks bench-peers bench-mqtt bench-charts)
 
 # A check that ends with 0 has no results but "passed" and these. Debian has no Grafana, and the database is on the internet.
 no_database="the database of vulnerabilities cannot be reached"

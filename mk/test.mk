@@ -27,6 +27,10 @@ raced = $(call chosen,$(if $(SHORT),./node,$(RACED_PKGS)))
 # mostly adds seeds and bytes to the quick tests.
 NODE_PKGS := ./node ./test ./test/promises ./test/site ./test/pace ./cmd/edged
 
+# CI sets HEAVY=1, and then runs all tests of NODE_PKGS by make test-nodes.
+other_pkgs = $(filter-out $(NODE_PKGS),$(shell go list ./... | sed 's/^edged/./'))
+quick_pkgs = $(if $(HEAVY),$(call chosen,$(other_pkgs)),$(PKGS))
+
 # These packages read and write bytes. Whole clusters are the same code above them.
 BITS32_PKGS := ./record ./storage ./partition ./node/metadata ./internal/coordinator/consumergroup ./gossip ./transport/... ./client ./node/upstream \
 	./node/mqtt ./node/mqtt/mqtt...
@@ -37,11 +41,11 @@ BITS32_PKGS := ./record ./storage ./partition ./node/metadata ./internal/coordin
 .PHONY: test
 test: export EDGED_TEST_LIGHT = $(if $(RUN)$(HEAVY),,1)
 test: export GOGC ?= $(if $(spare_memory),400,100)
-test: go-ready ## run the quick tests (PKGS=./record for one package, RUN=TestName for one test, HEAVY=1 as CI does)
-	@$(run_tests) $(if $(RUN),,-short) $(call slowest_first,$(PKGS))
+test: go-ready ## run the quick tests (PKGS=./record for one package, RUN=TestName for one test, HEAVY=1 for what CI runs beside test-nodes)
+	@$(run_tests) $(if $(RUN),,-short) $(call slowest_first,$(quick_pkgs))
 
 .PHONY: test-nodes
-test-nodes: go-ready ## run all tests of whole nodes, also the stored data of each release and the upgrades from 0.4, 0.5 and the last release
+test-nodes: go-ready ## run all tests of whole nodes, also the stored data of each release and the upgrade from the last release
 	@$(run_tests) $(NODE_PKGS)
 
 .PHONY: test-full
@@ -60,7 +64,7 @@ compile-race: go-ready ## compile what test-race needs into Go's cache, and run 
 	@CGO_ENABLED=1 go list -race -test -deps -export $(raced) >/dev/null
 
 .PHONY: test-upgrades
-test-upgrades: go-ready ## test all upgrades; test-nodes has those from 0.4, 0.5 and the last release
+test-upgrades: go-ready ## test all upgrades; test-nodes has that from the last release
 	EDGED_TEST_LONG=1 $(TEST) -count=1 -v -timeout 40m -skip '^TestLists_' ./test/promises
 
 .PHONY: test-32

@@ -12,7 +12,7 @@
 //   - An old image costs no message. Images of 0.3 and 0.4 run apart, are upgraded, and meet their partner.
 //     What 0.5 has set aside can be put back.
 //
-// The upgrades from 0.4, 0.5 and the last release run in CI. make test-upgrades adds the others.
+// The upgrade from the last release runs in CI. make test-upgrades adds the others.
 //
 // The released commits themselves have written all of testdata: go test ./test/promises -update lets them do so again,
 // which is needed only when a test asks for more. Nothing there changes by hand, and what is new needs no line before it

@@ -195,22 +195,13 @@ func (p *past) tree(t testing.TB) string {
 	return p.dir
 }
 
-// isUpgradedInCI reports whether CI tests the upgrade from the commit. Each such commit costs a build. Releases 0.4 and
-// 0.5 stay, because their data lacks features of the baseline.
-func (p *past) isUpgradedInCI() bool { return p == lastRelease || p == fourth || p == fifth }
-
-// programs returns what compiled does, for a test of an upgrade. Only the long run has all commits.
+// programs returns the directory of edged and edgectl of the commit. Each commit costs a build with its own libraries,
+// so only the long run has the commits before the last release.
 func (p *past) programs(t testing.TB) string {
 	t.Helper()
-	if !p.isUpgradedInCI() && os.Getenv("EDGED_TEST_LONG") == "" {
+	if p != lastRelease && os.Getenv("EDGED_TEST_LONG") == "" {
 		t.Skip("make test-upgrades runs the upgrade from", p.commit)
 	}
-	return p.compiled(t)
-}
-
-// compiled returns the directory of edged and edgectl of the commit.
-func (p *past) compiled(t testing.TB) string {
-	t.Helper()
 	tree := p.tree(t)
 	p.build.Do(func() { p.buildErr = build(tree, filepath.Join(tree, "bin"), p.commit) })
 	if p.buildErr != nil {

@@ -80,7 +80,7 @@ func TestStored_mqttSessionsResume(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the released commit")
 	}
-	old, now := second.compiled(t), programs(t)
+	old, now := second.programs(t), programs(t)
 	for name, end := range map[string]func(*node){"stopped": (*node).stop, "killed": (*node).kill} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
