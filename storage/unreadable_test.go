@@ -223,6 +223,11 @@ func TestRepairKept_setsAsideWhatTheDiskCannotRead(t *testing.T) {
 				if err != nil || len(lost) != 1 || !slices.Equal(skipped, lost) || !slices.Equal(k.s.Lost(1), lost) {
 					t.Fatalf("%v is lost, and readers skip %v: %v", lost, skipped, err)
 				}
+				k.s.failing.begin(1) // Another read fails.
+				if !k.s.AwaitsDisk(1) {
+					t.Error("a later failure of the disk does not get its own timeout")
+				}
+				k.s.failing.forget(1)
 				if left < all*3/4 {
 					t.Errorf("one bad sector leaves %d of %d records", left, all)
 				}

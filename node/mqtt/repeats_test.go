@@ -54,3 +54,22 @@ func TestRepeats_storeAMessageWhenABoundIsReached(t *testing.T) {
 		t.Errorf("the connection has %d stretches and %d topics", len(r.stretches), len(r.renewed))
 	}
 }
+
+func TestRepeats_leaveOutOnlyAMessageWithTheSameIDKeyAndPayload(t *testing.T) {
+	stored := fingerprintOf("id", []byte("till"), []byte("sale 1"))
+	for _, c := range []struct {
+		id, key, payload string
+		isLeftOut        bool
+	}{
+		{"id", "till", "sale 1", true}, {"id", "till", "sale 2", false}, {"id", "door", "sale 1", false},
+		{"other", "till", "sale 1", false}, {"id", "tills", "ale 1", false},
+	} {
+		r := &repeats{renewed: map[uint64]bool{}, stretches: []stretch{{found: []fingerprint{stored}}}}
+		p := &mqttsession.Publish{SiteID: c.id}
+		p.Key, p.Payload = []byte(c.key), []byte(c.payload)
+		r.judge(p)
+		if p.Found != c.isLeftOut {
+			t.Errorf("%+v is left out: %v", c, p.Found)
+		}
+	}
+}

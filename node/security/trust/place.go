@@ -88,23 +88,29 @@ func (tr *Trust) placeOf(c *connection) rights.Place {
 	return tr.placeAmongNodes(c.remote)
 }
 
-// placeAmongNodes admits the machines of the other nodes, whose programs follow redirects to this node. The machine of
-// a witness has no right to records.
+// placeAmongNodes admits the machines of the other nodes, whose programs follow redirects to this node.
 func (tr *Trust) placeAmongNodes(addr netip.Addr) rights.Place {
 	place := rights.Outside
 	for _, n := range tr.View.Picture().NodesSorted() {
-		if n.ID == tr.View.Self() || !tr.hasAddress(n, addr) {
-			continue
+		if n.ID != tr.View.Self() && tr.hasAddress(n, addr) {
+			place = placeBeside(n, tr.peers.Conn(n.ID) != nil, place)
 		}
-		isConnected := tr.peers.Conn(n.ID) != nil
-		switch {
-		case !n.Witness && isConnected:
-			return rights.Admitted
-		case !n.Witness:
-			place = rights.Unconfirmed
-		case isConnected && place == rights.Outside:
-			place = rights.AtWitness
-		}
+	}
+	return place
+}
+
+// placeBeside returns the place of a machine that has the address of a node. place is what the other nodes at that
+// address give. The machine of a witness has no right to records.
+func placeBeside(n *metadata.Node, isConnected bool, place rights.Place) rights.Place {
+	switch {
+	case place == rights.Admitted:
+		return place
+	case !n.Witness && isConnected:
+		return rights.Admitted
+	case !n.Witness:
+		return rights.Unconfirmed
+	case isConnected && place == rights.Outside:
+		return rights.AtWitness
 	}
 	return place
 }

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"edged/internal/rights"
+	"edged/node/metadata"
 )
 
 func TestIsOpenTo_lanIsThePrivateRangesAndTheNetworksOfTheInterfaces(t *testing.T) {
@@ -64,6 +67,26 @@ func TestFirstOnlyByLAN_isSilentOnceTheGatewayIsNamed(t *testing.T) {
 	} {
 		if got := firstOnlyByLAN(strings.Fields(entries), gateways, nil); got != want {
 			t.Errorf("%s: %q", entries, got)
+		}
+	}
+}
+
+func TestPlaceBeside_admitsOnlyTheMachineOfAConnectedNodeWithData(t *testing.T) {
+	for _, c := range []struct {
+		isWitness, isConnected bool
+		before, want           rights.Place
+	}{
+		{isConnected: true, before: rights.Outside, want: rights.Admitted},
+		{before: rights.Outside, want: rights.Unconfirmed},
+		{before: rights.Admitted, want: rights.Admitted},
+		{isWitness: true, isConnected: true, before: rights.Outside, want: rights.AtWitness},
+		{isWitness: true, isConnected: true, before: rights.Unconfirmed, want: rights.Unconfirmed},
+		{isWitness: true, before: rights.Outside, want: rights.Outside},
+	} {
+		var n metadata.Node
+		n.Witness = c.isWitness
+		if got := placeBeside(&n, c.isConnected, c.before); got != c.want {
+			t.Errorf("%+v gives the place %v", c, got)
 		}
 	}
 }
