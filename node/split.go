@@ -125,7 +125,8 @@ func (d splitDeps) Heard() (peers []split.Peer) {
 	members := g.Members()
 	for i, m := range slices.Concat(members, g.Strangers()) {
 		if stranger := i >= len(members); m.Node != d.n.view.Self() && (m.Alive || stranger) {
-			peers = append(peers, split.Peer{Member: split.Member{Node: m.Node, Addr: m.NativeAddr()}, Boot: m.Boot, Cluster: m.Cluster})
+			member := split.Member{Node: m.Node, Addr: m.NativeAddr()}
+			peers = append(peers, split.Peer{Member: member, Boot: m.Boot, Cluster: m.Cluster})
 		}
 	}
 	return peers

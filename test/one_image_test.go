@@ -79,7 +79,8 @@ func (w *workshop) write(file, text string) {
 
 // try runs shell lines in /etc/edged, if that exists.
 func (w *workshop) try(lines string) (string, error) {
-	out, err := exec.Command("sh", "-ec", "cd /etc/edged 2>/dev/null || :; PATH="+w.tools+":$PATH\n"+lines).CombinedOutput()
+	script := "cd /etc/edged 2>/dev/null || :; PATH=" + w.tools + ":$PATH\n" + lines
+	out, err := exec.Command("sh", "-ec", script).CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%s: %w: %s", lines, err, out)
 	}

@@ -52,7 +52,8 @@ func TestMachineBudget_theControlGroupElseTheBoard(t *testing.T) {
 
 func TestBudget_givesWayToASmallerControlGroup(t *testing.T) {
 	root := tree(t, map[string]string{
-		"proc/meminfo": "MemTotal: 4194304 kB\n", "proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "134217728\n",
+		"proc/meminfo": "MemTotal: 4194304 kB\n", "proc/self/cgroup": "0::/\n",
+		"sys/fs/cgroup/memory.max": "134217728\n",
 	})
 	for set, want := range map[int64]int64{100 << 20: 100 << 20, 128 << 20: 128 << 20, 1 << 30: 96 << 20} {
 		got := Budget{Bytes: set, Source: "memory-limit"}.Within(root)

@@ -14,7 +14,9 @@ import (
 func TestRun_storesACommandWithQoS2OnceAlthoughItsAnswerIsLost(t *testing.T) {
 	withRig(t, func(g *rig) {
 		command := func(id uint16, isRepeat bool) *mqtt.Packet {
-			return &mqtt.Packet{Kind: mqtt.PUBLISH, Topic: "site/door", Payload: []byte("open"), QoS: 2, ID: id, Dup: isRepeat}
+			return &mqtt.Packet{
+				Kind: mqtt.PUBLISH, Topic: "site/door", Payload: []byte("open"), QoS: 2, ID: id, Dup: isRepeat,
+			}
 		}
 		count := func() (stored int) {
 			g.do(func() { stored = len(g.log) })

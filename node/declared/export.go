@@ -68,7 +68,8 @@ func exportUsers(policy *rights.Policy) (all []sitefile.User, undeclared []strin
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		if isLeftOut[name] {
-			undeclared = append(undeclared, "the user "+name+", who has a rule that no file can say; see edgectl acl list")
+			undeclared = append(undeclared,
+				"the user "+name+", who has a rule that no file can say; see edgectl acl list")
 		} else {
 			all = append(all, *byName[name])
 		}

@@ -76,7 +76,8 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		retry = nil
 		file := k.file.Load()
-		if file.Err != nil && k.Awaited() != nil { // A blank site has nothing to lose, and nobody may be there to reload.
+		// A blank site has nothing to lose, and nobody may be there to reload.
+		if file.Err != nil && k.Awaited() != nil {
 			again := ReadFile(*k.cfg.Settings())
 			k.file.CompareAndSwap(file, again)
 			file = again

@@ -182,7 +182,8 @@ func TestExport_namesWhatAFileCannotDeclare(t *testing.T) {
 	s := newSite(t)
 	s.do(&metadata.SetRequirement{Requirement: metadata.RequireTLS})
 	s.do(&metadata.PutQuota{Quota: rights.Quota{Client: "camera", Write: 5}})
-	if got := fmt.Sprint(export(s.p).Undeclared); !strings.Contains(got, "require tls") || !strings.Contains(got, "camera") {
+	got := fmt.Sprint(export(s.p).Undeclared)
+	if !strings.Contains(got, "require tls") || !strings.Contains(got, "camera") {
 		t.Error(got)
 	}
 }

@@ -46,7 +46,9 @@ func TestNextReplacement(t *testing.T) {
 		want      *ReplaceNode
 		wait      time.Duration
 	}{
-		"growth": {[]Node{member, spare}, []Presence{upFor(hour), upFor(10 * s)}, SpareAfter, &ReplaceNode{2, 0}, 20 * s},
+		"growth": {
+			[]Node{member, spare}, []Presence{upFor(hour), upFor(10 * s)}, SpareAfter, &ReplaceNode{2, 0}, 20 * s,
+		},
 		"the spare waits for a minute": {
 			[]Node{member, spare}, []Presence{awayFor(hour), upFor(45 * s)}, SpareAfter, &ReplaceNode{2, 1}, 15 * s,
 		},
@@ -58,8 +60,12 @@ func TestNextReplacement(t *testing.T) {
 		},
 		"replace-after is 0":        {[]Node{member, spare}, []Presence{awayFor(hour), upFor(hour)}, 0, nil, 0},
 		"other nodes hear the node": {[]Node{member, spare}, []Presence{{For: hour}, upFor(hour)}, SpareAfter, nil, 0},
-		"a member is no spare":      {[]Node{member, member}, []Presence{awayFor(hour), upFor(hour)}, SpareAfter, nil, 0},
-		"the spare is away":         {[]Node{member, spare}, []Presence{awayFor(hour), awayFor(hour)}, SpareAfter, nil, 0},
+		"a member is no spare": {
+			[]Node{member, member}, []Presence{awayFor(hour), upFor(hour)}, SpareAfter, nil, 0,
+		},
+		"the spare is away": {
+			[]Node{member, spare}, []Presence{awayFor(hour), awayFor(hour)}, SpareAfter, nil, 0,
+		},
 		"another role": {
 			[]Node{{NodeInfo: NodeInfo{Witness: true}}, spare}, []Presence{awayFor(hour), upFor(30 * s)},
 			SpareAfter, &ReplaceNode{2, 0}, 0,
@@ -69,7 +75,8 @@ func TestNextReplacement(t *testing.T) {
 			SpareAfter, &ReplaceNode{2, 0}, 0,
 		},
 		"the name tells the place": {
-			[]Node{member, member, named(spare, "pi2")}, []Presence{awayFor(hour), awayFor(SpareAfter), upFor(SpareAfter)},
+			[]Node{member, member, named(spare, "pi2")},
+			[]Presence{awayFor(hour), awayFor(SpareAfter), upFor(SpareAfter)},
 			SpareAfter, &ReplaceNode{3, 2}, 0,
 		},
 		"the longest absence tells the place": {

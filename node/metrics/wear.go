@@ -23,7 +23,8 @@ var (
 	ampDesc    = prometheus.NewDesc("edged_storage_write_amplification_ratio",
 		"Bytes that the store wrote for each byte of records since the start.", nil, nil)
 	daysDesc = prometheus.NewDesc("edged_disk_wear_days",
-		"Days until the card has taken card-tbw, at the pace of the last day of running. Each sync adds 64 KiB.", nil, nil)
+		"Days until the card has taken card-tbw, at the pace of the last day of running. Each sync adds 64 KiB.",
+		nil, nil)
 )
 
 func (c wearCollector) Describe(ch chan<- *prometheus.Desc) {

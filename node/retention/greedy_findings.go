@@ -64,11 +64,13 @@ func (m *Manager) stoppedTopics() map[string]finding.Finding {
 		}
 		effect := "its new records are refused, and none is deleted"
 		if len(at.Partition.Replicas) > 1 {
-			effect = "this node stores no more of it, and its new records are refused unless most of its replicas have room"
+			effect = "this node stores no more of it, " +
+				"and its new records are refused unless most of its replicas have room"
 		}
 		what := greedText(at.Topic.Name, "the disk") + ": " + effect
 		if m.isCopying(g) {
-			what = "the disk is too small for a copy of topic " + at.Topic.Name + ", so this node needs a larger card, " +
+			what = "the disk is too small for a copy of topic " + at.Topic.Name +
+				", so this node needs a larger card, " +
 				"or the topic a smaller limit"
 		}
 		found[at.Topic.Name] = finding.Failed(finding.TopicStopped, what, "")

@@ -33,7 +33,8 @@ func TestTombstones_idleNodesHardlyWrite(t *testing.T) {
 		uptime     time.Duration
 		has, wrote bool
 	}{
-		{time.Minute - 1, true, false}, {time.Minute, true, true}, {3*time.Minute - 1, true, false}, {3 * time.Minute, true, true},
+		{time.Minute - 1, true, false}, {time.Minute, true, true},
+		{3*time.Minute - 1, true, false}, {3 * time.Minute, true, true},
 		{7 * time.Minute, false, false},
 	} {
 		_ = os.Remove(filepath.Join(dir, tombstonesFile.Name))

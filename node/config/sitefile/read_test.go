@@ -83,7 +83,8 @@ func TestRead_namesTheLineOfEachFaultAndNoPassword(t *testing.T) {
 		{"[user.plc7]", "[user]\nplc7 = 1\n[user.other]", 8},
 	} {
 		_, err := read(t, strings.Replace(example, c.old, c.now, 1))
-		if !strings.Contains(fmt.Sprint(err), fmt.Sprintf("site.toml:%d:", c.line)) || strings.Contains(err.Error(), "hunter2") {
+		if !strings.Contains(fmt.Sprint(err), fmt.Sprintf("site.toml:%d:", c.line)) ||
+			strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("with %s: %v", c.now, err)
 		}
 	}

@@ -17,7 +17,8 @@ func withSmallestRings(all []finding.Finding, isNodeAway bool) []finding.Finding
 			all[i].Do = smallest[f.Limit].Do
 		}
 		if f.RingMiB > 0 && isNodeAway {
-			all[i].Do = "first start the nodes that are away, because their disks may need a smaller limit; " + all[i].Do
+			all[i].Do = "first start the nodes that are away, " +
+				"because their disks may need a smaller limit; " + all[i].Do
 		}
 	}
 	return all

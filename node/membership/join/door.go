@@ -93,7 +93,8 @@ func (d *Door) Admit(ctx context.Context, node metadata.NodeInfo, register func(
 // isWhole reports whether a site has no place for a new node. It has expect places for nodes with records, and one
 // place for a witness. Without expect it has no limit. A founder votes before it is registered.
 func isWhole(
-	nodes []*metadata.Node, voters []record.NodeID, isLive func(record.NodeID) bool, joiner metadata.NodeInfo, expect int,
+	nodes []*metadata.Node, voters []record.NodeID, isLive func(record.NodeID) bool,
+	joiner metadata.NodeInfo, expect int,
 ) bool {
 	taken := 0
 	for _, n := range nodes {
@@ -167,7 +168,8 @@ func (d *Door) waitingLocked() []finding.Finding {
 	slices.Sort(names)
 	return []finding.Finding{{
 		Code: finding.NodeWaits, Severity: finding.Warning,
-		What: fmt.Sprintf("the site has all its nodes (bootstrap-expect = %d), so a new node stays empty until one fails: %s",
+		What: fmt.Sprintf("the site has all its nodes (bootstrap-expect = %d), "+
+			"so a new node stays empty until one fails: %s",
 			d.settings.BootstrapExpect, strings.Join(names, ", ")),
 		Do: "if that is another machine, give each machine its own cluster secret; to grow, raise bootstrap-expect",
 	}}

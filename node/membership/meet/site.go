@@ -63,7 +63,8 @@ func (s Site) missing(gossiped []gossip.Member) (addrs []string, isMissing bool)
 // unheard returns each native address once, unless gossip hears its node. The first maxCalls addresses count.
 func unheard(addrs []string, gossiped []gossip.Member) (left []string) {
 	for _, addr := range addrs {
-		isHeard := slices.ContainsFunc(gossiped, func(m gossip.Member) bool { return m.Alive && m.NativeAddr() == addr })
+		isAliveThere := func(m gossip.Member) bool { return m.Alive && m.NativeAddr() == addr }
+		isHeard := slices.ContainsFunc(gossiped, isAliveThere)
 		if !isHeard && !slices.Contains(left, addr) && len(left) < maxCalls {
 			left = append(left, addr)
 		}

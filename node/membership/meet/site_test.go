@@ -24,7 +24,8 @@ func threeNodes() Site {
 		},
 	}
 	for i, addr := range []string{"a", "b", "c"} {
-		s.Nodes = append(s.Nodes, &metadata.Node{NodeInfo: metadata.NodeInfo{ID: record.NodeID(i + 1), NativeAddr: addr}})
+		info := metadata.NodeInfo{ID: record.NodeID(i + 1), NativeAddr: addr}
+		s.Nodes = append(s.Nodes, &metadata.Node{NodeInfo: info})
 	}
 	return s
 }

@@ -38,7 +38,8 @@ func TestHalves_withOtherKeysNameEachOtherAndTheRemedy(t *testing.T) {
 	inquire(t, a, b)
 	for _, f := range []*fakeNode{a, b} {
 		said := strings.Join(finding.Lines(f.Findings()), "\n")
-		for _, want := range []string{"each has removed the other", `"pi1" at pi1:7400`, `"pi2" at pi2:7400`, "give-up"} {
+		parts := []string{"each has removed the other", `"pi1" at pi1:7400`, `"pi2" at pi2:7400`, "give-up"}
+		for _, want := range parts {
 			if !strings.Contains(said, want) || len(f.Findings()) != 1 || f.halted {
 				t.Errorf("%s lacks %q, or has stopped: %s", f.party.Name, want, said)
 			}

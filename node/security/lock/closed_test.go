@@ -90,7 +90,8 @@ func TestReport_warnsOfAContainersGatewayAndSaysHowToEndTheWarning(t *testing.T)
 	}
 	n.OpenGateway = "172.17.0.1"
 	got := Cluster{Nodes: []Node{n}}.openGateways()
-	if len(got) != 1 || !strings.Contains(got[0].Do, "user add") || !strings.Contains(got[0].Do, "172.17.0.1/32 to open-to") {
+	if len(got) != 1 || !strings.Contains(got[0].Do, "user add") ||
+		!strings.Contains(got[0].Do, "172.17.0.1/32 to open-to") {
 		t.Errorf("%+v", got)
 	}
 }
@@ -102,7 +103,8 @@ func TestReport_namesTheNodesThatHaveMQTTUsers(t *testing.T) {
 		withFile.Ports[i].NodesOnly = p.NodesOnly && p.Protocol != MQTT
 	}
 	c := Cluster{Nodes: []Node{closedNode(), withFile}}
-	if got := c.Report().Closed.What; !strings.HasSuffix(got, "by MQTT on pi2") || !c.RefusesMQTT(1) || c.RefusesMQTT(2) {
+	if got := c.Report().Closed.What; !strings.HasSuffix(got, "by MQTT on pi2") ||
+		!c.RefusesMQTT(1) || c.RefusesMQTT(2) {
 		t.Error(got)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // The codes of the warnings. Scripts read them.
 const (
 	OpenCluster    finding.Code = "open_cluster"    // The cluster has no users, and it serves other machines.
-	OpenGateway    finding.Code = "open_gateway"    // A container's gateway gets in by open-to = lan, with all clients behind it.
+	OpenGateway    finding.Code = "open_gateway"    // All clients behind a container's gateway get in as the LAN.
 	PlainPasswords finding.Code = "plain_passwords" // A port takes passwords from other machines without TLS.
 	PublicListener finding.Code = "public_listener" // The internet may reach an MQTT listener for anonymous clients.
 	Weaker         finding.Code = "lock_differs"    // One node requires less security of clients than another node.
@@ -151,7 +151,9 @@ func (c Cluster) closed() *Warning {
 // RefusesMQTT reports whether an MQTT port of a node refuses other machines for lack of users.
 func (c Cluster) RefusesMQTT(id record.NodeID) bool {
 	refuses := func(p Port) bool { return p.Protocol == MQTT && p.NodesOnly }
-	return slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.ID == id && slices.ContainsFunc(n.Ports, refuses) })
+	return slices.ContainsFunc(c.Nodes, func(n Node) bool {
+		return n.ID == id && slices.ContainsFunc(n.Ports, refuses)
+	})
 }
 
 // openGateways names the containers whose gateway may pass on any sender. The host's own clients come from the gateway
