@@ -96,7 +96,7 @@ bench: ## run all benchmarks (PKGS=./storage for one package)
 
 .PHONY: bench-acks
 bench-acks: ## measure what acks=1 gains in latency, and in the pause after a follower has died
-	$(TEST) -run '^$$' -bench AcksOne -benchtime 1x ./node
+	$(TEST) -run '^$$' -bench AcksOne -benchtime 1x ./node/wiring
 
 # BIN is a directory with another edged. NODES="1 3" chooses the clusters, and the words of WAYS choose the rows.
 run_pace = EDGED_PACE_BIN='$(abspath $(or $(BIN),bin))' EDGED_PACE_NODES='$(NODES)' EDGED_PACE_WAYS='$(WAYS)' \

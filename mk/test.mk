@@ -4,7 +4,7 @@
 # and package test/kit/testrun for single tests.
 
 # These packages take longest, so they start first.
-slowest := ./node ./test ./test/promises ./test/site ./cmd/internal/edgectl ./node/mqtt ./test/sim ./test/story ./storage ./partition ./node/upstream
+slowest := ./node/wiring ./test ./test/promises ./test/site ./cmd/internal/edgectl ./node/mqtt ./test/sim ./test/story ./storage ./partition ./node/upstream
 # slowest_first orders a list of packages. Go leaves out a package that is named a second time.
 slowest_first = $(if $(filter ./...,$(1)),$(slowest),$(filter $(1),$(slowest))) $(1)
 
@@ -21,11 +21,11 @@ RACED_PKGS = $(filter-out ./test ./test/promises ./test/site,$(shell \
 	for dir in $$(go list ./... | sed 's/^edged/./'); do ! grep -qE '$(subst ','\'',$(shares_memory))' $$dir/*.go || echo $$dir; done))
 
 # SHORT=1 races only whole nodes, in which the goroutines of the other packages meet.
-raced = $(call chosen,$(if $(SHORT),./node,$(RACED_PKGS)))
+raced = $(call chosen,$(if $(SHORT),./node/wiring,$(RACED_PKGS)))
 
 # The quick run leaves out most tests of these packages, because they start whole nodes. In the other packages a full run
 # mostly adds seeds and bytes to the quick tests.
-NODE_PKGS := ./node ./test ./test/promises ./test/site ./test/pace ./cmd/edged
+NODE_PKGS := ./node/wiring ./test ./test/promises ./test/site ./test/pace ./cmd/edged
 
 # CI sets HEAVY=1, and then runs all tests of NODE_PKGS by make test-nodes.
 other_pkgs = $(filter-out $(NODE_PKGS),$(shell go list ./... | sed 's/^edged/./'))
@@ -53,7 +53,7 @@ test-full: go-ready ## run the tests of whole nodes, and all other tests at thei
 	@$(run_tests) $(call slowest_first,$(PKGS))
 
 .PHONY: test-race
-test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler; SHORT=1 for ./node only)
+test-race: go-ready ## run the tests of concurrent code with the race detector (needs a C compiler; SHORT=1 for ./node/wiring only)
 	@CGO_ENABLED=1 $(run_tests) -race $(if $(SHORT),-short) $(call slowest_first,$(raced))
 
 ##@ Further tests

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"edged/node"
 	"edged/node/board"
 	"edged/node/config"
+	"edged/node/wiring"
 
 	"github.com/urfave/cli/v2"
 )
@@ -56,7 +56,7 @@ that waits for other nodes is healthy. "edgectl status" describes the cluster.`,
 func httpAddrOf(cfg config.Config) string { return cmp.Or(notedHTTPAddr(cfg.DataDir), cfg.HTTPAddr) }
 
 func notedHTTPAddr(dataDir string) string {
-	var at node.Addrs
+	var at wiring.Addrs
 	b, err := board.ReadFile(filepath.Join(dataDir, "addresses.json"), maxHealthBytes)
 	if err != nil || json.Unmarshal(b, &at) != nil {
 		return ""

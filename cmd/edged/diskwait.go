@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"edged/internal/progress"
-	"edged/node"
 	"edged/node/config"
 	"edged/node/standby"
+	"edged/node/wiring"
 
 	"golang.org/x/sys/unix"
 )
@@ -32,7 +32,7 @@ type diskWait struct {
 	ready  func() // It ends the start job of the service.
 
 	ports   *standby.Server           // It is nil unless the process waits.
-	live    *node.LiveMQTT            // It is nil unless a single node waits.
+	live    *wiring.LiveMQTT          // It is nil unless a single node waits.
 	reason  string                    // It is what the log and the status have said.
 	lastTry atomic.Pointer[time.Time] // It is nil unless the process waits.
 }
@@ -45,7 +45,7 @@ func (w *diskWait) retry(ctx context.Context, cfg config.Config, runNode func(co
 		// The file system is asked before the try too, so that a remount during the try is not misjudged.
 		readOnlyBefore := fileSystemIsReadOnly(disk.dir)
 		err := runNode(ctx)
-		if errors.As(err, new(*node.ReopenError)) {
+		if errors.As(err, new(*wiring.ReopenError)) {
 			return err
 		}
 		disk.readOnly = readOnlyBefore || fileSystemIsReadOnly(disk.dir)
@@ -84,7 +84,7 @@ func (w *diskWait) announce(cfg config.Config, reason string, cause error) {
 
 // openLiveMQTT lets the devices of a single node reach each other while the process waits.
 func (w *diskWait) openLiveMQTT(cfg config.Config, reason string) {
-	live, err := node.OpenLiveMQTT(cfg, node.Options{Logger: w.log, Version: version, Built: built()},
+	live, err := wiring.OpenLiveMQTT(cfg, wiring.Options{Logger: w.log, Version: version, Built: built()},
 		errors.New(reason))
 	if err != nil {
 		w.log.Info("the MQTT ports stay closed until the node starts", "why", err)

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 
 	"edged/internal/terminal"
-	"edged/node"
+	"edged/node/wiring"
 )
 
 // firstTopic is the topic that the greeting uses.
@@ -20,7 +20,7 @@ const firstTopic = "readings"
 
 // greeting returns a status function that calls status and, where stderr is a terminal, greets once when the running
 // node has become a member of a cluster: from then on every command works.
-func greeting(running *atomic.Pointer[node.Node], status func(string)) func(string) {
+func greeting(running *atomic.Pointer[wiring.Node], status func(string)) func(string) {
 	if !terminal.Is(os.Stderr) {
 		return status
 	}
@@ -37,7 +37,7 @@ func greeting(running *atomic.Pointer[node.Node], status func(string)) func(stri
 
 // greet writes where the node listens and three commands to begin with. edgectl is expected beside program, which is
 // how this process was called.
-func greet(w io.Writer, program, dataDir string, at node.Addrs, hasTopic bool) {
+func greet(w io.Writer, program, dataDir string, at wiring.Addrs, hasTopic bool) {
 	if abs, err := filepath.Abs(dataDir); err == nil {
 		dataDir = abs
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"edged/node"
+	"edged/node/wiring"
 )
 
 func TestGreet_commandsCallTheEdgectlBesideThisProgram(t *testing.T) {
@@ -16,7 +16,7 @@ func TestGreet_commandsCallTheEdgectlBesideThisProgram(t *testing.T) {
 		{"/my pi's/edged", "[::1]:7400", `'/my pi'\''s/edgectl' topic create readings`, `date | '/my pi'\''s/edgectl' produce readings`},
 	} {
 		var out strings.Builder
-		greet(&out, c.program, "data", node.Addrs{Native: c.native, Kafka: "127.0.0.1:9092", HTTP: "127.0.0.1:7480"}, false)
+		greet(&out, c.program, "data", wiring.Addrs{Native: c.native, Kafka: "127.0.0.1:9092", HTTP: "127.0.0.1:7480"}, false)
 		if !strings.Contains(out.String(), "\n  "+c.first+"\n  "+c.second+"\n") {
 			t.Errorf("%s at %s does not print %s:\n%s", c.program, c.native, c.first, &out)
 		}
@@ -25,7 +25,7 @@ func TestGreet_commandsCallTheEdgectlBesideThisProgram(t *testing.T) {
 
 func TestGreet_createsNoTopicTwice(t *testing.T) {
 	var out strings.Builder
-	greet(&out, "edged", "data", node.Addrs{Native: "127.0.0.1:7400"}, true)
+	greet(&out, "edged", "data", wiring.Addrs{Native: "127.0.0.1:7400"}, true)
 	if strings.Contains(out.String(), "create") || !strings.Contains(out.String(), "\n  edgectl consume readings\n") {
 		t.Errorf("the greeting of a node that has the topic:\n%s", &out)
 	}

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"edged/internal/terminal/confirm"
-	"edged/node"
 	"edged/node/config"
 	"edged/node/config/reload"
+	"edged/node/wiring"
 	"edged/transport/wire"
 
 	"github.com/urfave/cli/v2"
@@ -128,7 +128,7 @@ func linkSocket(dataDir string, log *slog.Logger) (remove func()) {
 // reloader applies the settings to the running node, for SIGHUP and for edged reload, one call at a time.
 type reloader struct {
 	mu      sync.Mutex
-	running *atomic.Pointer[node.Node]
+	running *atomic.Pointer[wiring.Node]
 	load    func() (config.Config, error)
 	log     *slog.Logger
 	level   *slog.LevelVar

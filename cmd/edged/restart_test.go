@@ -8,18 +8,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"edged/node"
+	"edged/node/wiring"
 )
 
 // A node whose disk failed and takes writes again is made again, with pauses that grow while that does not last. Any
 // other end is the end.
 func TestRestarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const steadyFor = node.SteadyFor
+		const steadyFor = wiring.SteadyFor
 		other := errors.New("another fault")
 		var at []time.Duration
 		began := time.Now()
-		var running atomic.Pointer[node.Node]
+		var running atomic.Pointer[wiring.Node]
 		waits := 0
 		status := func(line string) {
 			if waits++; line != "waiting for the disk" {
@@ -27,7 +27,7 @@ func TestRestarted(t *testing.T) {
 			}
 		}
 		err := runWithReopen(t.Context(), &running, status, func(context.Context) error {
-			if at = append(at, time.Since(began)); running.Swap(&node.Node{}) != nil || waits != len(at)-1 {
+			if at = append(at, time.Since(began)); running.Swap(&wiring.Node{}) != nil || waits != len(at)-1 {
 				t.Errorf("before life %d a node that had ended was taken for running, or %d times the disk was waited for", len(at), waits)
 			}
 			switch len(at) {
@@ -36,7 +36,7 @@ func TestRestarted(t *testing.T) {
 			case 5:
 				return other
 			}
-			return &node.ReopenError{Cause: errors.New("full")}
+			return &wiring.ReopenError{Cause: errors.New("full")}
 		})
 		want := []time.Duration{0, time.Second, 3 * time.Second, 4*time.Second + steadyFor + 1, 6*time.Second + steadyFor + 1}
 		if err != other || len(at) != len(want) {
@@ -52,7 +52,7 @@ func TestRestarted(t *testing.T) {
 		err = runWithReopen(ctx, &running, status, func(context.Context) error {
 			lives++
 			cancel()
-			return &node.ReopenError{Cause: other}
+			return &wiring.ReopenError{Cause: other}
 		})
 		if lives != 1 || !errors.Is(err, other) {
 			t.Errorf("a node that was told to stop had %d lives: %v", lives, err)

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"edged/node"
 	"edged/node/config"
+	"edged/node/wiring"
 	"edged/test/kit/leak"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -75,7 +75,7 @@ func TestScript(t *testing.T) {
 // scene is what one script knows beside its files.
 type scene struct {
 	systemd *net.UnixConn
-	node    node.Addrs // of the last node that listened
+	node    wiring.Addrs // of the last node that listened
 }
 
 // scriptTimeout is how long a script waits for something that is on its way.
@@ -87,7 +87,7 @@ func listening(ts *testscript.TestScript, _ bool, args []string) {
 	s := ts.Value("scene").(*scene)
 	file := ts.MkAbs(filepath.Join(args[0], "addresses.json"))
 	for deadline := time.After(scriptTimeout); ; {
-		var a node.Addrs
+		var a wiring.Addrs
 		text, err := os.ReadFile(file)
 		if err == nil && json.Unmarshal(text, &a) == nil && a.PID != s.node.PID {
 			if s.node.PID != 0 && a.NodeID != s.node.NodeID {

@@ -2,7 +2,7 @@ package rights
 
 import "edged/internal/rights/resource"
 
-// What the cluster stores for itself. A test of package node compares the names with those that are in use.
+// What the cluster stores for itself. A test of package wiring compares the names with those that are in use.
 const (
 	mqttTopic     = resource.StateTopic
 	queueTopic    = resource.QueueTopic

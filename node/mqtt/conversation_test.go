@@ -20,9 +20,9 @@ import (
 	"golang.org/x/net/websocket"
 
 	"edged/client"
-	"edged/node"
 	"edged/node/config"
 	serving "edged/node/mqtt"
+	"edged/node/wiring"
 	"edged/record"
 	"edged/test/kit/leak"
 	"edged/test/kit/steady"
@@ -102,7 +102,7 @@ func TestWebSocketAndPasswords(t *testing.T) {
 }
 
 // connected returns a client that stays connected until the end of the test.
-func connected(t *testing.T, n *node.Node, name string, words ...string) *device {
+func connected(t *testing.T, n *wiring.Node, name string, words ...string) *device {
 	t.Helper()
 	nc, err := net.Dial("tcp", n.Addrs().MQTT)
 	if err != nil {
@@ -152,7 +152,7 @@ func (l slowLink) Read(b []byte) (int, error) {
 func TestSubscriberOfANodeThatLags(t *testing.T) {
 	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it takes seconds")
 	t.Parallel()
-	nodes := startNodesWith(t, node.Options{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+	nodes := startNodesWith(t, wiring.Options{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		return slowLink{nc}, err
 	}}, 3)
@@ -218,7 +218,7 @@ func TestLook(t *testing.T) {
 	if s, err := lookAt(t, cl); err != nil || len(s.Sessions)+len(s.Retained) > 0 {
 		t.Fatalf("before the first client: %+v %v", s, err)
 	}
-	play(t, []*node.Node{n}, "", `> away@0 connect clean=no
+	play(t, []*wiring.Node{n}, "", `> away@0 connect clean=no
 away: connack session=0 code=0
 > away subscribe plant/# qos=1
 away: suback id=1 codes=[1]
@@ -278,11 +278,11 @@ func lookAt(t *testing.T, cl *client.Client) (*serving.State, error) {
 	return serving.List(ctx, cl, serving.WithPayloads, time.Minute)
 }
 
-func startNodes(t *testing.T, count int, change ...func(*config.Config)) []*node.Node {
-	return startNodesWith(t, node.Options{}, count, change...)
+func startNodes(t *testing.T, count int, change ...func(*config.Config)) []*wiring.Node {
+	return startNodesWith(t, wiring.Options{}, count, change...)
 }
 
-func startNodesWith(t *testing.T, opts node.Options, count int, change ...func(*config.Config)) (out []*node.Node) {
+func startNodesWith(t *testing.T, opts wiring.Options, count int, change ...func(*config.Config)) (out []*wiring.Node) {
 	opts.Logger, opts.Timing = slog.New(slog.NewTextHandler(t.Output(), nil)), steady.Timing()
 	join := []string{}
 	for range count {
@@ -293,7 +293,7 @@ func startNodesWith(t *testing.T, opts node.Options, count int, change ...func(*
 		for _, f := range change {
 			f(&cfg)
 		}
-		n, err := node.New(cfg, opts)
+		n, err := wiring.New(cfg, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -326,7 +326,7 @@ type device struct {
 
 const answerTimeout = 20 * time.Second
 
-func play(t *testing.T, nodes []*node.Node, file, text string) {
+func play(t *testing.T, nodes []*wiring.Node, file, text string) {
 	devices := map[string]*device{}
 	defer func() {
 		for _, d := range devices {

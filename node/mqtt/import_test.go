@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"edged/node"
 	"edged/node/config"
 	serving "edged/node/mqtt"
+	"edged/node/wiring"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
 )
@@ -33,7 +33,7 @@ func oldSession(id string, filters ...string) wire.ImportedSession {
 }
 
 // imports returns a letter for each entry: stored, exists or refused.
-func imports(t *testing.T, n *node.Node, retained []wire.ImportedMessage, sessions ...wire.ImportedSession) (letters string) {
+func imports(t *testing.T, n *wiring.Node, retained []wire.ImportedMessage, sessions ...wire.ImportedSession) (letters string) {
 	t.Helper()
 	done, err := nativeClient(t, n).Admin().ImportMQTT(t.Context(), retained, sessions)
 	must(t, err)

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"edged/internal/login"
-	"edged/node"
 	"edged/node/config"
+	"edged/node/wiring"
 	"edged/record"
 	"edged/test/kit/testrun"
 	"edged/transport/mqtt"
@@ -22,7 +22,7 @@ import (
 
 // guarded is a node with the admin ann. All passwords are "secret".
 type guarded struct {
-	*node.Node
+	*wiring.Node
 	t    *testing.T
 	addr string
 }

@@ -19,10 +19,10 @@ import (
 	"edged/client"
 	"edged/internal/login"
 	"edged/internal/rights"
-	"edged/node"
 	"edged/node/config"
 	serving "edged/node/mqtt"
 	"edged/node/router"
+	"edged/node/wiring"
 	"edged/record"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
@@ -142,7 +142,7 @@ func TestRights_takenAwayMeanwhile(t *testing.T) {
 // gate is a server before an open cluster. It has users of its own, and hears each question.
 type gate struct {
 	t    *testing.T
-	n    *node.Node
+	n    *wiring.Node
 	addr string
 	s    *serving.Server
 	stop func()
@@ -224,7 +224,7 @@ func newGate(t *testing.T) *gate {
 // startWitness starts a node whose identity the gate's server takes. The cluster ends the connections of a server that is
 // not a live node. A witness is one, and its own server stays idle.
 func (g *gate) startWitness() (record.NodeID, record.BootID) {
-	witness := startNodesWith(g.t, node.Options{}, 1, func(c *config.Config) {
+	witness := startNodesWith(g.t, wiring.Options{}, 1, func(c *config.Config) {
 		c.Role, c.MQTTAddr, c.BootstrapExpect, c.Join = "witness", config.Off, 0, []string{g.n.Addrs().Gossip}
 	})[0]
 	self := witness.Picture().Node(witness.Identity().Node)

@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/node"
 	"edged/node/config"
 	serving "edged/node/mqtt"
+	"edged/node/wiring"
 	"edged/record"
 	"edged/test/kit/testrun"
 	"edged/transport/wire"
 )
 
-func nativeClient(t *testing.T, n *node.Node) *client.Client {
+func nativeClient(t *testing.T, n *wiring.Node) *client.Client {
 	t.Helper()
 	cl, err := client.New(client.Config{Nodes: []string{n.Addrs().Native}})
 	if err != nil {
@@ -262,7 +262,7 @@ func TestSmallTopic_takesWhatFits(t *testing.T) {
 
 // limitTo2000Bytes sets max.message.bytes of the topic mqtt. Replicas get a setting a moment after the answer, so it
 // waits until each partition refuses a larger batch.
-func limitTo2000Bytes(t *testing.T, n *node.Node) {
+func limitTo2000Bytes(t *testing.T, n *wiring.Node) {
 	t.Helper()
 	must(t, n.Broker().AlterTopic(t.Context(), wire.AlterTopicRequest{Name: "mqtt", Set: map[string]string{"max.message.bytes": "2000"}}))
 	md, err := n.Broker().Metadata(t.Context(), []string{"mqtt"})

@@ -15,7 +15,8 @@ var mappedName = regexp.MustCompile(`[a-z0-9_*]+(\.go\b|/ )`)
 
 // The doc.go of these packages is a map, by which a new maintainer finds a file.
 func TestMaps_nameEachFileAndNoOther(t *testing.T) {
-	for pkg, mapsPackages := range map[string]bool{"partition": false, "node": true, "transport": true} {
+	maps := map[string]bool{"partition": false, "node": true, "node/wiring": false, "transport": true}
+	for pkg, mapsPackages := range maps {
 		present := contentsOf(t, pkg, mapsPackages)
 		unnamed := slices.Clone(present)
 		for _, pattern := range mappedName.FindAllString(readFromRoot(t, pkg+"/doc.go"), -1) {

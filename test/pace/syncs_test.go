@@ -17,8 +17,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"edged/gossip"
-	"edged/node"
 	"edged/node/config"
+	"edged/node/wiring"
 	"edged/test/kit/card"
 	"edged/test/kit/memnet"
 	"edged/test/kit/testrun"
@@ -143,7 +143,7 @@ func startVirtual(t *testing.T, size int) (*site, *slowDisks) {
 	return s, disks
 }
 
-func newVirtualNode(cfg config.Config, host *memnet.Host, disk vfs.FS) (*node.Node, error) {
+func newVirtualNode(cfg config.Config, host *memnet.Host, disk vfs.FS) (*wiring.Node, error) {
 	const gossipPort = 7946
 	streams, err := host.Listen(gossipPort)
 	if err != nil {
@@ -161,7 +161,7 @@ func newVirtualNode(cfg config.Config, host *memnet.Host, disk vfs.FS) (*node.No
 		}
 		return host.Listen(number)
 	}
-	return node.New(cfg, node.Options{
+	return wiring.New(cfg, wiring.Options{
 		Version: "pace", FS: disk, Wall: time.Now, Listen: listen, Dial: host.Dial,
 		Gossip: gossip.NewTransport(streams, packets, host.Dial),
 	})

@@ -15,6 +15,9 @@ import (
 func (p *past) withItsImports(t *testing.T, source []byte) []byte {
 	t.Helper()
 	text := string(source)
+	if _, err := os.Stat(filepath.Join(p.tree(t), "node", "wiring")); err != nil { // Up to 0.13 it was package node.
+		text = strings.ReplaceAll(text, `edged "edged/node/`+`wiring"`, `edged "edged/node"`)
+	}
 	for _, row := range readLines(t, filepath.Join("testdata", "moves.txt")) {
 		before, after, _ := strings.Cut(row, " ")
 		_, err := os.Stat(filepath.Join(p.tree(t), before))

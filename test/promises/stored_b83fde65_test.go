@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	edged "edged/node"
 	"edged/node/config"
+	edged "edged/node/wiring"
 	"edged/test/kit/nodeproc"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// noticedPause is the longest pause that node.Options.Resumed leaves out.
+// noticedPause is the longest pause that wiring.Options.Resumed leaves out.
 const noticedPause = 300 * time.Millisecond
 
 // pauseClock tells a node of its pauses. A real node finds them by a timer, but timers go on in a simulated pause.
@@ -34,7 +34,7 @@ func (c *pauseClock) end() {
 	c.isPaused = false
 }
 
-// resumed is node.Options.Resumed.
+// resumed is wiring.Options.Resumed.
 func (c *pauseClock) resumed() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"edged/node"
 	"edged/node/backup/restore"
 	"edged/node/repair/split"
+	"edged/node/wiring"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -47,7 +47,7 @@ func formForScript(w *world, nodes int) *scriptRun {
 // revive does what the program and its supervisor do: it starts a machine that is off, or whose node asks for a restart.
 // A node that has stopped permanently stays off.
 func (w *world) revive(m *machine) {
-	if l := m.life; l != nil && ended(l) && errors.As(l.err, new(*node.ReopenError)) {
+	if l := m.life; l != nil && ended(l) && errors.As(l.err, new(*wiring.ReopenError)) {
 		m.kill()
 	}
 	if m.life == nil && !m.refused {

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"edged/node"
 	"edged/node/config"
+	"edged/node/wiring"
 	"edged/partition"
 	"edged/record"
 	"edged/storage"
@@ -207,7 +207,7 @@ func (m *machine) move() {
 // life is one run of a node's process.
 type life struct {
 	m      *machine
-	n      *node.Node
+	n      *wiring.Node
 	id     record.NodeID
 	number int
 	fake   bool // a clone: not the node whose name it bears
@@ -297,7 +297,7 @@ func (m *machine) start() error {
 	cfg.MemoryLimit = "1GiB" // whatever the machine has, a seed runs alike
 	host, dead := m.host, new(atomic.Bool)
 	pauses := &pauseClock{}
-	n, err := node.New(cfg, node.Options{
+	n, err := wiring.New(cfg, wiring.Options{
 		Logger: slog.New(teller{s: w.story, name: m.name, dead: dead, check: m.checkLogLine}), Version: "sim", FS: m.fileSystem(), Gossip: g, Features: m.features,
 		Reopen: w.sockets != nil, Resumed: pauses.resumed,
 		Listen: func(addr string) (net.Listener, error) {

@@ -14,8 +14,8 @@ import (
 
 	native "edged/client"
 	"edged/gossip"
-	"edged/node"
 	"edged/node/config"
+	"edged/node/wiring"
 	"edged/test/kit/memnet"
 	"edged/transport/mqtt"
 	"edged/transport/wire"
@@ -62,7 +62,7 @@ func (b *board) start() {
 	cfg := config.Default()
 	cfg.DataDir, cfg.NodeName, cfg.Advertise, cfg.MemoryLimit = b.card.dir, "board", boardAddr, "256MiB"
 	cfg.OpenTo = []string{config.OpenToAll}
-	n := must(node.New(cfg, node.Options{
+	n := must(wiring.New(cfg, wiring.Options{
 		Version: "story", FS: b.card, Dial: host.Dial, Wall: time.Now, MemTable: b.memTable,
 		Gossip: gossip.NewTransport(must(host.Listen(7946))(t), must(host.ListenPackets(7946))(t), host.Dial),
 		Listen: func(addr string) (net.Listener, error) {

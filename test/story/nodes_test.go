@@ -23,8 +23,8 @@ import (
 
 	native "edged/client"
 	"edged/gossip"
-	"edged/node"
 	"edged/node/config"
+	"edged/node/wiring"
 	"edged/record"
 	"edged/test/kit/card"
 	"edged/test/kit/crashfs"
@@ -225,7 +225,7 @@ func (m *machine) start() error {
 			cfg.Join = append(cfg.Join, other.addr+":7946")
 		}
 	}
-	n, err := node.New(cfg, node.Options{
+	n, err := wiring.New(cfg, wiring.Options{
 		Version: "story", FS: m.disk, Gossip: gossip.NewTransport(listener, packets, host.Dial), Dial: host.Dial, Wall: time.Now,
 		MemTable: 256 << 10,
 		Listen: func(addr string) (net.Listener, error) {

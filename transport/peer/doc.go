@@ -1,6 +1,6 @@
 // Package peer carries messages between the nodes of one cluster: Raft traffic that may be
 // lost, broadcasts that may be lost, and calls with an answer.
-// It knows nothing of Raft; package node joins the two.
+// It knows nothing of Raft; package wiring joins the two.
 //
 // # Connections
 //

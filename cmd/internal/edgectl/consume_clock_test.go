@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"edged/node"
+	"edged/node/wiring"
 	"edged/test/kit/testrun"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -20,7 +20,7 @@ func TestConsume_showsTheTrueTimeOnceTheClockIsSet(t *testing.T) {
 	t.Parallel()
 	var isSet atomic.Bool
 	booted := time.Now()
-	r := &realNode{options: node.Options{
+	r := &realNode{options: wiring.Options{
 		ClockSynced: func() (bool, string) { return isSet.Load(), "for a test" },
 		Wall: func() time.Time {
 			if isSet.Load() {

@@ -58,7 +58,7 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "bench consume", args: "t --records 10"},
 	{command: "completion", args: "bash"},
 	{command: "topic delete", args: "t"},
-	{command: "group list"}, // the fake has no groups: TestGroup_* of package node and test do
+	{command: "group list"}, // the fake has no groups: TestGroup_* of package wiring and test do
 	{command: "group describe"},
 	{command: "group reset"},
 	{command: "group delete"},

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"edged/node"
 	"edged/node/config"
+	"edged/node/wiring"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
@@ -25,7 +25,7 @@ type realNode struct {
 	trustsClock bool
 	autoCreate  int
 	maxRetained int
-	options     node.Options
+	options     wiring.Options
 
 	dir      string
 	expect   int    // nodes that form its cluster; 0: it alone
@@ -33,7 +33,7 @@ type realNode struct {
 	mqttMap  []string
 	upstream string
 	bridges  []string
-	addrs    node.Addrs
+	addrs    wiring.Addrs
 	cancel   context.CancelFunc
 	ended    chan error
 }
@@ -51,7 +51,7 @@ func (r *realNode) start() (addr string, err error) {
 	cfg.DataDir, cfg.NodeName, cfg.BootstrapExpect = r.dir, "pi1", r.expect
 	cfg.NativeAddr, cfg.GossipAddr, cfg.KafkaAddr, cfg.HTTPAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	r.options.Version = "test"
-	n, err := node.New(cfg, r.options)
+	n, err := wiring.New(cfg, r.options)
 	if err != nil {
 		return "", err
 	}

@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"edged/node"
 	"edged/node/backup"
 	"edged/node/backup/putback"
 	"edged/node/backup/restore"
 	"edged/node/datadir"
 	"edged/node/history/truetime"
+	"edged/node/wiring"
 	"edged/test/kit/testrun"
 	"edged/transport/wire"
 
@@ -136,7 +136,7 @@ func TestPutBack_keepsTheTrueTime(t *testing.T) {
 	testrun.SkipIn(t, testrun.Quick, "the node takes seconds to notice that its clock is set")
 	var isSet atomic.Bool
 	behind := time.Since(time.Unix(60, 0)) // The clock shows 1970 until it is set.
-	dead := startSite(t, &realNode{options: node.Options{
+	dead := startSite(t, &realNode{options: wiring.Options{
 		ClockSynced: func() (bool, string) { return isSet.Load(), "for a test" },
 		Wall: func() time.Time {
 			if isSet.Load() {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"edged/client"
-	"edged/node"
 	"edged/node/backup"
 	"edged/node/backup/restore"
+	"edged/node/wiring"
 	wiremqtt "edged/transport/mqtt"
 )
 
@@ -114,8 +114,8 @@ func TestBackup_holdsTheLatestRetainedValuesOfQoS0(t *testing.T) {
 }
 
 func TestRestore_theSiteExpectsItsNextNightlyBackup(t *testing.T) {
-	daysLater := func(days time.Duration) node.Options {
-		return node.Options{Wall: func() time.Time { return time.Now().Add(days * 24 * time.Hour) }}
+	daysLater := func(days time.Duration) wiring.Options {
+		return wiring.Options{Wall: func() time.Time { return time.Now().Add(days * 24 * time.Hour) }}
 	}
 	n := startSite(t, &realNode{})
 	stick := t.TempDir()

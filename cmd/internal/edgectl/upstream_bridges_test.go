@@ -6,18 +6,18 @@ import (
 	"testing"
 	"time"
 
-	"edged/node"
 	"edged/node/config"
+	"edged/node/wiring"
 )
 
 // startBridgeNode starts a node of one with these bridges.
-func startBridgeNode(t *testing.T, bridges ...string) node.Addrs {
+func startBridgeNode(t *testing.T, bridges ...string) wiring.Addrs {
 	t.Helper()
 	const free = "127.0.0.1:0"
 	cfg := config.Default()
 	cfg.DataDir, cfg.NodeName, cfg.Advertise, cfg.Bridges = t.TempDir(), "pi1", "127.0.0.1", bridges
 	cfg.NativeAddr, cfg.GossipAddr, cfg.KafkaAddr, cfg.HTTPAddr, cfg.MQTTAddr = free, free, free, free, free
-	n, err := node.New(cfg, node.Options{Version: "test"})
+	n, err := wiring.New(cfg, wiring.Options{Version: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}
