@@ -29,17 +29,6 @@ func auditedNode(t *testing.T) *testNode {
 	return n
 }
 
-func noErrors(t *testing.T, errs ...error) {
-	t.Helper()
-	for i, err := range errs {
-		if err != nil {
-			t.Fatalf("step %d: %v", i, err)
-		}
-	}
-}
-
-func errorOf[T any](_ T, err error) error { return err }
-
 func nativeAs(t *testing.T, n *testNode, user, password string) client.Admin {
 	return native(t, client.Config{Nodes: []string{n.Addrs().Native}, User: user, Password: password}).Admin()
 }
@@ -62,23 +51,6 @@ func publishAs(t *testing.T, n *testNode, user, password string) {
 	noErrors(t, nc.SetDeadline(time.Now().Add(20*time.Second)),
 		errorOf(nc.Write(publish.Append(append([]byte{0x10, byte(len(body))}, body...), mqtt.V3))))
 	_, _ = io.ReadFull(nc, make([]byte, 8)) // a refusal may close the connection
-}
-
-func wantEvents(t *testing.T, n *testNode, want ...string) {
-	t.Helper()
-	events, _ := n.board.Events.After(0)
-	var all string
-	for _, e := range events {
-		all += e.Kind + ": " + e.Text + "\n"
-	}
-	for _, line := range want {
-		if !strings.Contains(all, line) {
-			t.Errorf("no %s in\n%s", line, all)
-		}
-	}
-	if strings.Contains(all, "hunter") {
-		t.Errorf("a password is in\n%s", all)
-	}
 }
 
 func TestAudit_recordsChangesWithUserAndAddress(t *testing.T) {

@@ -3,10 +3,8 @@ package wiring
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -16,7 +14,6 @@ import (
 	"edged/node/mqtt"
 	"edged/node/upstream/uplink"
 	"edged/record"
-	wiremqtt "edged/transport/mqtt"
 	"edged/transport/wire"
 )
 
@@ -79,69 +76,12 @@ func (b *bridged) cut(down bool) {
 	}
 }
 
-func (b *bridged) state(n *testNode) wire.Bridge {
-	all, err := n.ports.router.Admin().Bridges(within(b.t))
-	if err != nil || len(all) == 0 {
-		return wire.Bridge{}
-	}
-	return all[0]
-}
-
 func (b *bridged) change(action string, offsets ...wire.TopicOffsets) {
 	b.t.Helper()
 	req := wire.ChangeBridgeRequest{Name: "cloud", Action: action, Offsets: offsets}
 	if err := b.near[0].ports.router.Admin().ChangeBridge(within(b.t), req); err != nil {
 		b.t.Fatal(err)
 	}
-}
-
-// publishNumbers publishes the numbers [from, to) with QoS 1.
-func publishNumbers(t *testing.T, n *testNode, topic string, retain bool, from, to int) {
-	t.Helper()
-	s := &sensor{id: "sensor"}
-	if err := s.connect(n.mqttAddr()); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = s.nc.Close() }()
-	for i := from; i < to; i++ {
-		p := wiremqtt.Packet{Kind: wiremqtt.PUBLISH, Topic: topic, Payload: []byte(strconv.Itoa(i)),
-			QoS: 1, ID: uint16(i + 1), Retain: retain}
-		_, err := s.nc.Write(p.Append(nil, wiremqtt.V3))
-		if err == nil {
-			_, err = s.answer(wiremqtt.PUBACK)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-// numbersOf returns the numbers that a node's log has for an MQTT topic.
-func numbersOf(t *testing.T, n *testNode, topic string) (out []string) {
-	for _, r := range readAll(t, n, "mqtt") {
-		if string(r.Key) == topic {
-			out = append(out, string(r.Value))
-		}
-	}
-	return out
-}
-
-// awaitNumbers waits for the numbers below count. They may repeat, but none may come before its predecessor.
-func awaitNumbers(t *testing.T, n *testNode, topic string, count int) (got []string) {
-	t.Helper()
-	await(t, fmt.Sprint(count, " messages of ", topic), func() bool {
-		got = numbersOf(t, n, topic)
-		return slices.Contains(got, strconv.Itoa(count-1))
-	})
-	next := 0
-	for _, text := range got {
-		if i, err := strconv.Atoi(text); err != nil || i > next {
-			t.Fatalf("%s has a gap before %s: %v", topic, text, got)
-		} else if i == next {
-			next++
-		}
-	}
-	return got
 }
 
 func alterTopic(t *testing.T, n *testNode, name string, set map[string]string) {

@@ -104,13 +104,6 @@ func kafkaValues(records []*kgo.Record) string {
 	return strings.Join(values, " ")
 }
 
-func expectText(t *testing.T, what, got, want string) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: %q, want %q", what, got, want)
-	}
-}
-
 // fetchText asks for partition 0 of a topic, and describes the answer.
 func fetchText(t *testing.T, addr, topic string, isolation int8, from int64, maxBytes int32) string {
 	t.Helper()

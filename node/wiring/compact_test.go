@@ -24,17 +24,6 @@ type states struct {
 	count  int
 }
 
-func makeStates(t *testing.T, n *testNode, configs map[string]string) *states {
-	t.Helper()
-	all := map[string]string{"cleanup.policy": "compact"}
-	maps.Copy(all, configs)
-	if _, err := n.Broker().CreateTopic(t.Context(), wire.CreateTopicRequest{Name: "states", Partitions: 1, Configs: all}); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "compaction is enabled", func() bool { return n.view.Picture().Enabled(record.CompactedTopics) })
-	return &states{t: t, newest: map[string]string{}}
-}
-
 func (s *states) write(nodes []*testNode, n, keys int) {
 	s.t.Helper()
 	c := kafkaClient(s.t, nodes, kgo.ProducerBatchMaxBytes(16<<10)) // the last batch is never compacted
@@ -108,11 +97,6 @@ func (s *states) compacted(nodes []*testNode, beyond record.Offset) {
 			return ok && base.NextOffset > beyond
 		})
 	}
-}
-
-// smallTables makes compaction worth while after some KiB.
-func smallTables(_ *Config, o *Options) {
-	o.MemTable = 64 << 10
 }
 
 func TestCompact_clientsFindTheNewestStateOfEachDevice(t *testing.T) {

@@ -44,15 +44,6 @@ func (s *sensor) goOfflineAgain(device string) error {
 		s.publish(device+"/status", "offline", 1, false))
 }
 
-func awaitBody(t *testing.T, n *testNode, path, want string, header ...string) {
-	t.Helper()
-	await(t, want+" in "+path, func() bool {
-		time.Sleep(time.Second / 2)
-		_, _, body := ask(t, n, "GET", path, "", header...)
-		return strings.Contains(body, want)
-	})
-}
-
 func deviceEvents(nodes ...*testNode) (count int) {
 	for _, n := range nodes {
 		events, _ := n.board.Events.After(0)

@@ -41,8 +41,6 @@ func release(name string, newer bool) func(*Config, *Options) {
 	}
 }
 
-func dirOf(n *testNode) string { return n.cfg.DataDir }
-
 // A feature waits for every registered node and says for whom. Then it is on everywhere, stays on, and older software
 // comes in neither with a data directory of the cluster nor with a new one.
 func TestFeatures_waitForEveryNode(t *testing.T) {

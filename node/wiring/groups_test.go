@@ -135,16 +135,6 @@ func produce(t *testing.T, client *kgo.Client, from, n int) {
 	}
 }
 
-func newProducer(t *testing.T, nodes []*testNode) *kgo.Client {
-	t.Helper()
-	client, err := newKafkaClient(seeds(nodes), kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return client
-}
-
 // shared reports whether the members have all six partitions between them, each at least one.
 func shared(members ...*groupMember) func() bool {
 	return func() bool {

@@ -1,7 +1,6 @@
 package wiring
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -23,41 +22,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-// kafkaClient is franz-go with its defaults.
-func kafkaClient(t *testing.T, nodes []*testNode, opts ...kgo.Opt) *kgo.Client {
-	t.Helper()
-	c, err := newKafkaClient(append([]kgo.Opt{seeds(nodes)}, opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
-}
-
-// within is a context for what should not take long.
-func within(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// consume reads n records of a topic from its beginning.
-func consume(t *testing.T, nodes []*testNode, topic string, n int, opts ...kgo.Opt) []*kgo.Record {
-	t.Helper()
-	c := kafkaClient(t, nodes, append([]kgo.Opt{kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())}, opts...)...)
-	defer c.Close()
-	ctx := within(t)
-	var out []*kgo.Record
-	for len(out) < n {
-		fs := c.PollFetches(ctx)
-		if err := fs.Err0(); err != nil {
-			t.Fatalf("%d of %d records: %v", len(out), n, err)
-		}
-		out = append(out, fs.Records()...)
-	}
-	return out
-}
 
 // raw sends one request to one node, whatever its client would do with errors.
 func raw[R kmsg.Response](t *testing.T, n *testNode, req kmsg.Request) R {

@@ -152,16 +152,6 @@ func dialDeviceAt(t *testing.T, addr, id string, stored bool, login ...string) *
 	return d
 }
 
-// connectDevice connects with a clean session, which has to be accepted.
-func connectDevice(t *testing.T, n *testNode, id string, login ...string) *device {
-	t.Helper()
-	d := dialDevice(t, n, id, false, login...)
-	if d.code != 0 {
-		t.Fatalf("%s is refused with %#x", id, d.code)
-	}
-	return d
-}
-
 func (d *device) write(b []byte) {
 	d.t.Helper()
 	if _, err := d.nc.Write(b); err != nil {
@@ -180,27 +170,6 @@ func (d *device) next(kind mqtt.Kind) []byte {
 
 // lampTopic is the topic of all messages of a device.
 const lampTopic = "lamp"
-
-func (d *device) subscribe() *device {
-	d.t.Helper()
-	d.write([]byte("\x82\x0a\x00\x01\x00\x00\x04" + lampTopic + "\x00"))
-	if b := d.next(mqtt.SUBACK); b[len(b)-1] != 0 {
-		d.t.Fatalf("SUBACK % x", b)
-	}
-	return d
-}
-
-func (d *device) send(qos byte, text string) {
-	d.t.Helper()
-	p := mqtt.Packet{Kind: mqtt.PUBLISH, Topic: lampTopic, Payload: []byte(text), QoS: qos, ID: uint16(qos)}
-	d.write(p.Append(nil, mqtt.V5))
-}
-
-// ack returns the code of the next PUBACK.
-func (d *device) ack() byte {
-	d.t.Helper()
-	return append(d.next(mqtt.PUBACK), 0)[2]
-}
 
 // expect reads the next message, which has to have this text.
 func (d *device) expect(text string) {

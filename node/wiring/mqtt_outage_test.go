@@ -60,12 +60,6 @@ func awaitOutage(t *testing.T, n *testNode, want error) {
 	await(t, "an outage", func() bool { return errors.Is(n.outages.Of(mqttPartition), want) })
 }
 
-func slowTest(t *testing.T) {
-	t.Helper()
-	testrun.SkipIn(t, testrun.Quick|testrun.Raced, "it waits for an outage")
-	t.Parallel()
-}
-
 func TestOutage_fullDisk(t *testing.T) {
 	testrun.SkipIn(t, testrun.Quick, "its nodes wait in real time")
 	t.Parallel()

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -31,63 +30,6 @@ type sensor struct {
 	qos byte
 	// released is set from PUBREC to PUBCOMP: then only the release is sent again.
 	released bool
-}
-
-func (s *sensor) connect(addr string) error {
-	nc, err := dialAt(addr)
-	if err != nil {
-		return err
-	}
-	s.nc, s.r = nc, bufio.NewReader(nc)
-	body := "\x00\x04MQTT\x04\x00\x00\x00\x00" + string(rune(len(s.id))) + s.id // clean session 0
-	if _, err := nc.Write(append([]byte{0x10, byte(len(body))}, body...)); err != nil {
-		return err
-	}
-	code, err := s.answer(mqtt.CONNACK)
-	if err == nil && code[1] != 0 {
-		err = fmt.Errorf("refused with %d", code[1])
-	}
-	return err
-}
-
-// answer reads packets until one is of a kind, and returns what it holds.
-func (s *sensor) answer(kind mqtt.Kind) ([]byte, error) {
-	for {
-		_ = s.nc.SetReadDeadline(time.Now().Add(20 * time.Second))
-		first, n, err := mqtt.ReadHeader(s.r, record.MaxBatchBytes)
-		if err != nil {
-			return nil, err
-		}
-		body := make([]byte, n)
-		if _, err := io.ReadFull(s.r, body); err != nil || mqtt.Kind(first>>4) == kind {
-			return body, err
-		}
-	}
-}
-
-// publish sends a message and waits for its acknowledgement. again is for one that was sent before.
-func (s *sensor) publish(topic, text string, id uint16, again bool) error {
-	if !s.released {
-		p := mqtt.Packet{Kind: mqtt.PUBLISH, Topic: topic, Payload: []byte(text), QoS: s.qos, ID: id, Dup: again}
-		if _, err := s.nc.Write(p.Append(nil, mqtt.V3)); err != nil {
-			return err
-		}
-		if s.qos == 1 {
-			_, err := s.answer(mqtt.PUBACK)
-			return err
-		}
-		if _, err := s.answer(mqtt.PUBREC); err != nil {
-			return err
-		}
-		s.released = true
-	}
-	release := mqtt.Packet{Kind: mqtt.PUBREL, ID: id}
-	if _, err := s.nc.Write(release.Append(nil, mqtt.V3)); err != nil {
-		return err
-	}
-	_, err := s.answer(mqtt.PUBCOMP)
-	s.released = err != nil
-	return err
 }
 
 // run sends count messages by whichever node answers.
@@ -157,13 +99,6 @@ func collect(t *testing.T, nodes []*testNode, all int, ready chan struct{}) map[
 		_ = s.nc.Close()
 	}
 	return seen
-}
-
-func pause(t *testing.T, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-t.Context().Done():
-	}
 }
 
 // What was acknowledged is in the log, in order, although a node dies: with QoS 1 once or more, with QoS 2 once.
@@ -263,23 +198,6 @@ func TestMQTT_onceAfterManyOthers(t *testing.T) {
 			t.Errorf("it is there %d times", count)
 		}
 	})
-}
-
-func readAll(t *testing.T, n *testNode, topic string) (out []record.Record) {
-	t.Helper()
-	tp := record.TopicPartition{Topic: topic}
-	end, err := n.ports.router.Offsets(within(t), topic, 0, wire.AtEnd)
-	for next := record.Offset(0); err == nil && next < end.HighWatermark; {
-		p, failed := readPiece(within(t), n, tp, next)
-		for _, m := range p.Messages {
-			out = append(out, m.Record)
-		}
-		next, err = p.Next, failed
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
 }
 
 // A record that came another way reaches the subscribers: by its key, and by the name of its log topic.

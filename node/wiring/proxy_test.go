@@ -36,9 +36,6 @@ func startProxiesWith(t *testing.T, size int, change func(*Config, *Options)) []
 	})
 }
 
-// natAddr is where a node takes clients that can reach no other node.
-func natAddr(n *testNode) string { return n.ports.kafka[1].ln.Addr().String() }
-
 // onlyAt makes a client that can reach one address and no other, as behind NAT.
 func onlyAt(at string) []kgo.Opt {
 	return []kgo.Opt{kgo.SeedBrokers(at), kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -18,20 +18,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// appendAt appends a record with a timestamp to partition 0 of topic t, through whichever node leads it.
-func appendAt(t *testing.T, nodes []*testNode, ms int64) {
-	t.Helper()
-	await(t, "a record is taken", func() bool {
-		return slices.ContainsFunc(nodes, func(n *testNode) bool {
-			b := record.NewBuilder(record.None, 1<<10)
-			b.Append(ms, nil, []byte("x"), nil)
-			done := make(chan wire.ProduceResponse, 1)
-			n.Broker().Produce(wire.ProduceRequest{Topic: "t", Acks: wire.AcksAll, Epoch: record.NoEpoch, Batch: b.Build()}, func(r wire.ProduceResponse) { done <- r })
-			return (<-done).Err == nil
-		})
-	})
-}
-
 // Both protocols find the same beginning, end and times in a log, on the leader, and give the same errors, on every node.
 func TestReads_agreeInBothProtocols(t *testing.T) {
 	t.Parallel()

@@ -44,16 +44,6 @@ func TestBeyondRestart(t *testing.T) {
 	}
 }
 
-func awaitReady(t testing.TB, n *testNode) {
-	t.Helper()
-	defer func() {
-		if t.Failed() {
-			t.Logf("it is not ready: %v", n.unready())
-		}
-	}()
-	await(t, "ready", func() bool { return n.unready() == nil })
-}
-
 // A store that is gone under its identity: the node must not vote again, and a restart does not bring it back.
 func TestRun_lostStoreIsBeyondRestart(t *testing.T) {
 	t.Parallel()

@@ -50,13 +50,6 @@ func repairDir(t *testing.T, dir string) (*repair.Plan, error) {
 	return plan, d.Repair(plan)
 }
 
-func restartAlone(t *testing.T, dir string) []*testNode {
-	t.Helper()
-	n := startNodeWith(t, dir, smallTables, 0)
-	await(t, "the node leads the metadata", func() bool { return n.view.Host() != nil && n.view.MetadataLeader() != record.NoNode })
-	return []*testNode{n}
-}
-
 func produceValues(t *testing.T, nodes []*testNode, topic string, values ...string) (last int64) {
 	t.Helper()
 	c := kafkaClient(t, nodes)

@@ -38,42 +38,10 @@ type ruled struct {
 	t *testing.T
 }
 
-func startRuled(t *testing.T, change func(*Config, *Options)) ruled {
-	t.Helper()
-	n := ruled{startNodeWith(t, t.TempDir(), func(c *Config, o *Options) {
-		if c.KafkaGroupDelay = 0; change != nil {
-			change(c, o)
-		}
-	}, 1), t}
-	await(t, "a cluster", n.serves)
-	n.user("ann")
-	for _, topic := range []string{"readings", "weather"} {
-		_, err := n.Broker().CreateTopic(within(t), wire.CreateTopicRequest{Name: topic, Partitions: 1})
-		n.must(err)
-		n.write(topic)
-	}
-	return n
-}
-
-func (n ruled) must(err error) {
-	n.t.Helper()
-	if err != nil {
-		n.t.Fatal(err)
-	}
-}
-
 func (n ruled) write(topic string) {
 	n.t.Helper()
 	_, err := n.native("ann").NewProducer(client.ProducerConfig{}).ProduceSync(within(n.t), client.Record{Topic: topic, Value: []byte("v")})
 	n.must(err)
-}
-
-func (n ruled) user(name string, rules ...string) {
-	n.t.Helper()
-	n.must(addUser(n.t, n.testNode, name, "secret"))
-	for _, text := range rules {
-		n.must(n.rule(name, text))
-	}
 }
 
 // rule adds "ACCESS OPERATION KIND NAME".
@@ -82,16 +50,8 @@ func (n ruled) rule(user, text string) error {
 	return n.Broker().ChangeRules(within(n.t), wire.ChangeRulesRequest{Add: []wire.Rule{{User: user, Access: f[0], Operation: f[1], Kind: f[2], Name: f[3]}}})
 }
 
-func (n ruled) native(user string) *client.Client {
-	return native(n.t, client.Config{Nodes: []string{n.Addrs().Native}, User: user, Password: "secret"})
-}
-
 func (n ruled) kafka(user string, opts ...kgo.Opt) *kgo.Client {
 	return kafkaClient(n.t, []*testNode{n.testNode}, append(opts, kgo.SASL(scram.Auth{User: user, Pass: "secret"}.AsSha256Mechanism()))...)
-}
-
-func (n ruled) get(login, path string) (int, http.Header, string) {
-	return ask(n.t, n.testNode, "GET", path, "", "Authorization", "Bearer "+login)
 }
 
 func (n ruled) member(user, topic string) *kgo.Client {

@@ -2,12 +2,9 @@ package wiring
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -36,49 +33,6 @@ func (d distant) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	return distantConn{c}, nil
-}
-
-// fleetKeys writes an authority, a certificate for all nodes and one for a client.
-func fleetKeys(t *testing.T) (node, cl secure.Files) {
-	t.Helper()
-	dir := t.TempDir()
-	from, until := time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
-	authority, err := secure.NewAuthority("test", from, until)
-	if err != nil {
-		t.Fatal(err)
-	}
-	write := func(name string, b []byte) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, b, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	ca := write("ca.crt", authority.Cert)
-	issue := func(name string, serves bool) secure.Files {
-		p, err := authority.Issue(secure.Request{Name: name, Hosts: []string{"127.0.0.1"}, Node: serves, From: from, Until: until})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return secure.Files{Cert: write(name+".crt", p.Cert), Key: write(name+".key", p.Key), CA: ca}
-	}
-	return issue("node", true), issue("client", false)
-}
-
-// plainTLS returns the settings of a program that knows nothing of edged.
-func plainTLS(t *testing.T, f secure.Files) *tls.Config {
-	t.Helper()
-	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca, err := os.ReadFile(f.CA)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(ca)
-	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{pair}}
 }
 
 func overTLS(t *testing.T, f secure.Files) func(context.Context, string) (net.Conn, error) {

@@ -3,7 +3,6 @@ package wiring
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 
 	"edged/node/metadata"
@@ -14,24 +13,6 @@ import (
 
 // defaultTiming is for tests that wait for a timeout of the product.
 func defaultTiming(_ *Config, o *Options) { o.Timing = partition.DefaultTiming() }
-
-// serves reports whether a node takes requests, has caught up with the metadata, and has its cluster's features.
-func (n *Node) serves() bool {
-	return n.notReady() == nil && n.admission.WhyUnknown() == nil && n.view.CaughtUp() && n.features.Pending() == nil
-}
-
-// awaitSettled waits until all nodes are connected, and agree on features, topics and leaders. The preferred replicas
-// lead, and every replica has what is committed. Nothing may write to the cluster meanwhile.
-func awaitSettled(t testing.TB, nodes []*testNode) {
-	t.Helper()
-	var err error
-	defer func() {
-		if err != nil {
-			t.Log("not settled:", err)
-		}
-	}()
-	await(t, "a settled cluster", func() bool { err = unsettled(nodes); return err == nil })
-}
 
 func unsettled(nodes []*testNode) error {
 	for _, n := range nodes {
@@ -96,14 +77,6 @@ func unsettledPartition(p *metadata.Partition, nodes []*testNode) error {
 		if part == nil || part.Applied() != lead.Applied() || len(part.View().Voters) != len(p.Replicas) {
 			return fmt.Errorf("the replica on node %d is behind", r.Node())
 		}
-	}
-	return nil
-}
-
-// nodeByID returns nil if no node has the id.
-func nodeByID(nodes []*testNode, id record.NodeID) *testNode {
-	if i := slices.IndexFunc(nodes, func(n *testNode) bool { return n.view.Self() == id }); i >= 0 {
-		return nodes[i]
 	}
 	return nil
 }

@@ -35,28 +35,6 @@ import (
 	"edged/transport/wire"
 )
 
-// writeSecret writes a cluster secret.
-func writeSecret(t *testing.T, fill string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(path, []byte(base64.StdEncoding.EncodeToString([]byte(strings.Repeat(fill, 32)))), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-// withUsers gives a node a secret, which it needs in a cluster with users.
-func withUsers(secret string) func(*Config, *Options) {
-	return func(c *Config, _ *Options) {
-		c.ClusterSecretFile = secret
-	}
-}
-
-func addUser(t *testing.T, n *testNode, name, password string) error {
-	t.Helper()
-	return n.Broker().PutUser(within(t), wire.PutUserRequest{Name: name, New: true, Keys: userKeys(t, password)})
-}
-
 func userKeys(t *testing.T, password string) (out []wire.UserKey) {
 	t.Helper()
 	keys, err := login.NewKeys(password)
@@ -99,16 +77,6 @@ func TestUsers_aNewPasswordBringsNoRightsBack(t *testing.T) {
 			}
 		}
 	})
-}
-
-func native(t *testing.T, cfg client.Config) *client.Client {
-	t.Helper()
-	cl, err := newNativeClient(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cl.Close() })
-	return cl
 }
 
 // The first user closes the cluster: strangers are out, users are in, and the nodes go on among themselves, also after a

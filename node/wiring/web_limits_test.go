@@ -55,13 +55,6 @@ func (s *stream) next() string {
 	}
 }
 
-func post(t *testing.T, n *testNode, path, body string, header ...string) {
-	t.Helper()
-	if status, _, said := ask(t, n, "POST", path, body, header...); status != http.StatusOK {
-		t.Fatalf("%d %s", status, said)
-	}
-}
-
 func TestWeb_hundredFollowersCostOneRead(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {

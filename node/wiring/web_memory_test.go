@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
-	"encoding/base64"
 	"fmt"
 	"hash/fnv"
 	"net/http"
@@ -31,10 +30,6 @@ func gzipped(t *testing.T, text string) string {
 	z := gzip.NewWriter(&out)
 	noErrors(t, errorOf(z.Write([]byte(text))), z.Close())
 	return out.String()
-}
-
-func basicAuth(user, password string) []string {
-	return []string{"Authorization", "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))}
 }
 
 func TestWeb_unpacksGzipWithinTheLimits(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -16,34 +15,6 @@ import (
 
 	"edged/transport/wire"
 )
-
-// ask sends a request to a node's HTTP port and returns status, header and body.
-func ask(t *testing.T, n *testNode, method, path, body string, header ...string) (int, http.Header, string) {
-	t.Helper() // it is called from other goroutines too, so it does not end the test
-	req, err := http.NewRequestWithContext(within(t), method, "http://"+n.Addrs().HTTP+path, strings.NewReader(body))
-	if err != nil {
-		t.Error(err)
-		return 0, nil, ""
-	}
-	for i := 0; i < len(header); i += 2 {
-		if header[i] == "Host" {
-			req.Host = header[i+1]
-		}
-		req.Header.Set(header[i], header[i+1])
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Error(err)
-		return 0, nil, ""
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Error(err)
-		return 0, nil, ""
-	}
-	return resp.StatusCode, resp.Header, string(b)
-}
 
 type readBack struct {
 	Records []struct {
