@@ -1,5 +1,3 @@
-// Package board describes the device that a node runs on: its memory budget, disk, card wear and clock. It also holds
-// the event log.
 package board
 
 // Board is what a node knows of its machine.

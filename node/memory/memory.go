@@ -1,4 +1,3 @@
-// Package memory divides the memory budget of a node among its caches, queues and buffers.
 package memory
 
 import (

@@ -11,11 +11,14 @@ import (
 )
 
 // mappedName matches what a map names: a file, a pattern such as shared_*.go, or a package such as "wire/ ".
-var mappedName = regexp.MustCompile(`[a-z0-9_*]+(\.go\b|/ )`)
+var mappedName = regexp.MustCompile(`[a-z0-9_*]+(\.go\b|/\B)`)
 
 // The doc.go of these packages is a map, by which a new maintainer finds a file.
 func TestMaps_nameEachFileAndNoOther(t *testing.T) {
-	maps := map[string]bool{"partition": false, "node": true, "node/wiring": false, "transport": true}
+	maps := map[string]bool{
+		"partition": false, "transport": true, "node": true, "node/wiring": false,
+		"node/health": true, "node/history": true, "node/membership": true, "node/security": true,
+	}
 	for pkg, mapsPackages := range maps {
 		present := contentsOf(t, pkg, mapsPackages)
 		unnamed := slices.Clone(present)
