@@ -44,6 +44,7 @@ func TestMissing_looksOnlyForNodesThatMayHaveAnotherSecret(t *testing.T) {
 		"a whole site":              {change: func(*Site) {}},
 		"a silent member":           {change: lose, want: []string{"c"}},
 		"a member that gossips":     {change: lose, gossiped: []gossip.Member{member(3, "c", true)}},
+		"a member that is banned":   {change: func(s *Site) { s.Nodes[2].ID = 4 }},
 		"a site without a secret":   {change: func(s *Site) { lose(s); s.HasSecret = false }},
 		"an old disk":               {change: func(s *Site) { s.Nodes = nil }, want: []string{"b", "c"}},
 		"a node without a cluster":  {change: func(s *Site) { s.Nodes = nil; s.Cluster = record.ClusterID{} }},

@@ -69,3 +69,16 @@ func TestHalves_aNodeThatHasRemovedOnlyOthersStops(t *testing.T) {
 		t.Errorf("stopped: %v; the rivals are %v", removed.halted, cluster.rivals)
 	}
 }
+
+func TestIsOtherHalf_needsARemovalOnEachSide(t *testing.T) {
+	f := half(t, "pi1", 2, 1)
+	for _, c := range []struct {
+		asker, hasRemoved record.NodeID
+		want              bool
+	}{{asker: 2, hasRemoved: 1, want: true}, {asker: 3, hasRemoved: 1}, {asker: 2, hasRemoved: 7}} {
+		q := inquiry{Banned: []record.NodeID{c.hasRemoved}}
+		if got := f.isOtherHalf(f.party, q, Member{Node: c.asker}); got != c.want {
+			t.Errorf("%+v is the other half: %v", c, got)
+		}
+	}
+}
