@@ -81,12 +81,19 @@ func mqttMosquitto(t *testing.T) broker {
 
 func mqttNATS(t *testing.T) broker {
 	program := natsServer(t)
-	addr, settings := freePort(t, "127.0.0.1"), filepath.Join(t.TempDir(), "nats.conf")
-	text := fmt.Sprintf("server_name: n\nlisten: %s\njetstream { store_dir: %q, sync_interval: always }\nmqtt { listen: %s }\n", freePort(t, "127.0.0.1"), t.TempDir(), addr)
-	if err := os.WriteFile(settings, []byte(text), 0o644); err != nil {
+	addr := freePort(t, "127.0.0.1")
+	return broker{"NATS", addr, listening(t, addr, program, "-c", natsMQTTSettings(t, t.TempDir(), addr))}
+}
+
+// natsMQTTSettings returns the file with which NATS serves MQTT at addr, and syncs each message in dir.
+func natsMQTTSettings(t *testing.T, dir, addr string) string {
+	const format = "server_name: n\nlisten: %s\n" +
+		"jetstream { store_dir: %q, sync_interval: always }\nmqtt { listen: %s }\n"
+	settings := filepath.Join(t.TempDir(), "nats.conf")
+	if err := os.WriteFile(settings, fmt.Appendf(nil, format, freePort(t, "127.0.0.1"), dir, addr), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return broker{"NATS", addr, listening(t, addr, program, "-c", settings)}
+	return settings
 }
 
 // mqttCeiling starts a program that acknowledges messages and drops them.

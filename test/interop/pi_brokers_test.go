@@ -184,3 +184,13 @@ func mosquittoBroker(t *testing.T, model pi.Model, lock *brokerLock) piBroker {
 	}
 	return b
 }
+
+// natsBroker starts NATS without a lock. The broker cannot be restarted.
+func natsBroker(t *testing.T, model pi.Model) piBroker {
+	b := piBroker{name: "NATS", addr: freePort(t, "127.0.0.1"), board: pi.New(t, model)}
+	program := asOnBoard(t, model, natsServer(t), "")
+	pid := listening(t, b.addr, program, "-c", natsMQTTSettings(t, b.board.Dir, b.addr))
+	b.board.Admit(pid)
+	b.pid = func() int { return pid }
+	return b
+}

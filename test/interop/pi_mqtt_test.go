@@ -13,11 +13,12 @@ import (
 	"edged/test/kit/pi"
 )
 
-// TestPiBench_mqtt measures edged and mosquitto, each on a simulated Pi 3 of its own.
+// TestPiBench_mqtt measures edged, mosquitto and NATS, each on a simulated Pi 3 of its own. NATS cannot read the
+// file of passwords, so the last row lacks it.
 func TestPiBench_mqtt(t *testing.T) {
 	needsPi(t)
 	builds := comparedBuilds(t)
-	open := brokersOnPis(t, builds, nil)
+	open := append(brokersOnPis(t, builds, nil), natsBroker(t, pi.Three))
 	printPiHead("one Pi 3, MQTT", open)
 	for qos := range byte(2) {
 		title := fmt.Sprintf("20 messages a second with QoS %d: %% of the board's CPU", qos)
