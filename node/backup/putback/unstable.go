@@ -76,7 +76,7 @@ func (w *window) dependsOn(b record.Batch) bool {
 			continue
 		}
 		isLacking := func(entry int) bool { return w.entries[entry].verdict != held }
-		for _, entry := range w.unmatched[digestOf(&r.Record, max(r.Timestamp, record.NoTimestamp))] {
+		for _, entry := range w.unmatchedEntries()[digestOf(&r.Record, max(r.Timestamp, record.NoTimestamp))] {
 			if isLacking(entry) {
 				return true
 			}

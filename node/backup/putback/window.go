@@ -122,7 +122,7 @@ type window struct {
 	entries []entry
 	bytes   int64
 	times   times
-	// unmatched has the indexes of the entries that no record of the topic has matched yet; see index.
+	// unmatched is read only through unmatchedEntries.
 	unmatched map[digest][]int
 	// keys is nil unless the topic is compacted.
 	keys map[string]*keyState
@@ -196,8 +196,12 @@ func (w *window) next() *window {
 	return next
 }
 
-// index fills unmatched. A topic that has no records of the window's time spares that work.
-func (w *window) index() {
+// unmatchedEntries returns the indexes of the entries that no record of the topic has matched yet. They are computed at
+// the first call, so a topic that has no records of the window's time spares that work.
+func (w *window) unmatchedEntries() map[digest][]int {
+	if w.unmatched != nil {
+		return w.unmatched
+	}
 	w.unmatched = make(map[digest][]int, len(w.entries))
 	for i := range w.entries {
 		e := &w.entries[i]
@@ -206,6 +210,7 @@ func (w *window) index() {
 			w.unmatched[sum] = append(w.unmatched[sum], i)
 		}
 	}
+	return w.unmatched
 }
 
 // concerns returns the timestamps of the topic's records that can change a verdict.
@@ -293,13 +298,10 @@ func (w *window) match(r *record.Record) bool {
 	if !w.times.overlaps(times{timestamp, timestamp}) {
 		return false
 	}
-	if w.unmatched == nil {
-		w.index()
-	}
-	sum := digestOf(r, timestamp)
-	for len(w.unmatched[sum]) > 0 {
-		e := &w.entries[w.unmatched[sum][0]]
-		w.unmatched[sum] = w.unmatched[sum][1:]
+	unmatched, sum := w.unmatchedEntries(), digestOf(r, timestamp)
+	for len(unmatched[sum]) > 0 {
+		e := &w.entries[unmatched[sum][0]]
+		unmatched[sum] = unmatched[sum][1:]
 		if e.verdict != held { // A record with the entry's other timestamp may have matched it.
 			e.verdict = held
 			if w.isOwnPartition {
