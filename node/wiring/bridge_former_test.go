@@ -2,6 +2,7 @@ package wiring
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -34,6 +35,31 @@ func TestBridge_drainsTheLogThatMQTTMapHasLeft(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		expectText(t, "arrived", fmt.Sprint(numbersOf(t, b.far, "plant/a")), "[0 1 2 3]")
 	})
+}
+
+func TestBridge_sendsALongBacklogBeforeTheLogOfANewRule(t *testing.T) {
+	t.Parallel()
+	const backlog = 3000 // The bridge cannot read so far ahead.
+	for _, rule := range []string{"plant/#=plant", "plant/a=plant"} {
+		virtual(t, func(t *testing.T) {
+			b := startBridged(t, 1, 1)
+			publishNumbers(t, b.near[0], "plant/a", false, 0, 1)
+			awaitNumbers(t, b.far, "plant/a", 1)
+			time.Sleep(time.Minute)
+			b.cut(true)
+			publishNumbers(t, b.near[0], "plant/a", false, 1, backlog)
+			n := b.restart(func(c *Config) { c.MQTTMap = []string{rule} })
+			time.Sleep(time.Minute)
+			publishNumbers(t, n, "plant/a", false, backlog, backlog+1)
+			time.Sleep(time.Minute)
+			b.cut(false)
+			time.Sleep(3 * time.Minute)
+			got := numbersOf(t, b.far, "plant/a")
+			if at := slices.Index(got, fmt.Sprint(backlog)); len(got) != backlog+1 || at != backlog {
+				t.Errorf("with %s, %d messages arrive, and the newest as number %d", rule, len(got), at)
+			}
+		})
+	}
 }
 
 func TestBridge_reportsTheBacklogThatItsRemovalDrops(t *testing.T) {
