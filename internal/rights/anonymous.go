@@ -11,6 +11,11 @@ const AnonymousUser = ":anonymous"
 // HasAnonymousRules reports whether a rule names AnonymousUser.
 func (p *Policy) HasAnonymousRules() bool { return p != nil && len(p.rulesOf(AnonymousUser)) > 0 }
 
+// AllowsSomething reports whether an allow rule applies to a client.
+func (p *Policy) AllowsSomething(who Who) bool {
+	return p != nil && p.hasRule(who, func(r Rule) bool { return !r.Deny })
+}
+
 // checkAnonymous returns an error for a rule of AnonymousUser that could never take effect.
 func (r Rule) checkAnonymous() error {
 	switch {

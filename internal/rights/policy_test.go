@@ -153,6 +153,21 @@ func TestHasAnonymousRules(t *testing.T) {
 	}
 }
 
+func TestAllowsSomething_countsOnlyTheAllowRulesOfTheClientsListener(t *testing.T) {
+	inSet := Rule{User: AnonymousUser, Kind: Message, Operation: Write, Name: "#lan/s/#"}
+	denial := Rule{User: AnonymousUser, Kind: Message, Operation: Write, Name: "s/#", Deny: true}
+	for _, c := range []struct {
+		rule           Rule
+		ruleSet, alias string
+		want           bool
+	}{{inSet, "lan", "", true}, {inSet, "", "", false}, {inSet, "lan", "plc", false}, {denial, "", "", false}} {
+		who := Who{By: Anonymous, RuleSet: c.ruleSet, Alias: c.alias}
+		if got := policy(c.rule).AllowsSomething(who); got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
 func TestQuotaFor_takesTheMostSpecific(t *testing.T) {
 	quotas := []Quota{{User: "bob"}, {Client: "c7"}, {User: Everybody}, {Client: Everybody}}
 	for i, want := range quotas {

@@ -14,7 +14,6 @@ import (
 	"edged/internal/network/bind"
 	"edged/node/address/routes"
 	"edged/node/config"
-	"edged/node/config/mqttlistener"
 	"edged/node/metadata"
 	"edged/node/security/lock"
 	"edged/node/security/pairing"
@@ -150,7 +149,7 @@ func (n *Node) clientPorts() (all []lock.Port) {
 			p.Password = false
 		}
 		p.NodesOnly = n.mqtt.isForNodesOnly(l)
-		p.NeedsAnonymousRule = l.AllowsAnonymous() && l.Anonymous != mqttlistener.AnonymousNamed
+		p.NeedsAnonymousRule = l.AllowsAnonymous()
 		p.PublicAnonymous = l.AllowsAnonymous() && !p.Certificate && listensAt(l.Addr, public)
 	}
 	http := all[slices.IndexFunc(all, func(p lock.Port) bool { return p.Protocol == lock.HTTP })]
