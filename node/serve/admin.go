@@ -286,8 +286,8 @@ func (srv *Server) Transfer(ctx context.Context, call Transfer) (Transferred, er
 	}
 }
 
-// LeaderHistory returns the leader changes that this node remembers, newest first.
-func (b Native) LeaderHistory(_ context.Context, req wire.LeaderHistoryRequest) ([]wire.LeaderChange, error) {
+// LeaderChanges returns all leader changes that this node remembers of the requested partitions, newest first.
+func (b Native) LeaderChanges(req wire.LeaderHistoryRequest) ([]wire.LeaderChange, error) {
 	p := b.srv.View.Picture()
 	if req.Topic != "" && p.Topic(req.Topic) == nil {
 		return nil, b.srv.View.UnknownTopic(req.Topic)
@@ -299,15 +299,12 @@ func (b Native) LeaderHistory(_ context.Context, req wire.LeaderHistoryRequest) 
 		at, ok := p.Group(g)
 		return ok && (req.Topic == "" || at.Topic.Name == req.Topic) && (req.Partition < 0 || at.Number == req.Partition)
 	}))
-	if limit := int(req.Limit); limit > 0 {
-		changes = changes[:min(limit, len(changes))]
-	}
 	out := make([]wire.LeaderChange, 0, len(changes))
 	for _, c := range changes {
 		at, _ := p.Group(c.Group)
 		out = append(out, wire.LeaderChange{
 			Topic: at.Topic.Name, Partition: at.Number, Epoch: c.Epoch, Leader: c.Leader, At: c.At, Reason: c.Reason,
-			SilentMs: c.Silence.Milliseconds(), Handover: c.Handover,
+			SilentMs: c.Silence.Milliseconds(), Handover: c.Handover, Voted: c.Voted,
 		})
 	}
 	return out, nil

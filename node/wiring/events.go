@@ -24,6 +24,20 @@ func (b nativeBroker) Events(ctx context.Context, req wire.EventsRequest) ([]wir
 	return callEvents.Send(ctx, n.peers, req.Node, req)
 }
 
+// LeaderHistory returns the leader changes that this node remembers, newest first; see wire.Broker.
+func (b nativeBroker) LeaderHistory(_ context.Context, req wire.LeaderHistoryRequest) ([]wire.LeaderChange, error) {
+	changes, err := b.LeaderChanges(req)
+	if err != nil {
+		return nil, err
+	}
+	view := b.n.view
+	b.n.observer().Explain(changes, len(view.Members(view.Picture())))
+	if limit := int(req.Limit); limit > 0 {
+		changes = changes[:min(limit, len(changes))]
+	}
+	return changes, nil
+}
+
 // maxEventWait bounds the wait for new events: a call between nodes takes a minute at most.
 const maxEventWait = 30 * time.Second
 

@@ -68,7 +68,6 @@ func (o Observer) Spans(changes []wire.LeaderChange, replicas []record.NodeID, n
 			span.State = Unknown
 			span.Reason = fmt.Sprintf("node %d has given up its replica since", o.Node)
 		case c.Leader != record.NoNode:
-			span.Reason = o.whyLeads(c, changes[:i], spans)
 			// The successor was elected before this node gave the leader up.
 			if c.SilentMs > 0 && len(spans) > 0 && !o.followsThaw(c) {
 				reason := fmt.Sprintf("nothing heard from node %d", changes[i-1].Leader)
@@ -98,27 +97,6 @@ func (o Observer) Spans(changes []wire.LeaderChange, replicas []record.NodeID, n
 		spans = append(spans, span)
 	}
 	return spans
-}
-
-// whyLeads returns the reason of a change to a leader. A replica calls each leader elected that is new to it, also if
-// the replica has only started or returned.
-func (o Observer) whyLeads(c wire.LeaderChange, earlier []wire.LeaderChange, spans []Span) string {
-	at := c.At.UnixMilli()
-	isFirst := len(spans) == 0
-	created, isKnown := o.Created[c.Topic]
-	switch {
-	case c.Leader == o.Node, isFirst && isKnown && o.sawFirstElection(created, at):
-		return c.Reason
-	case o.followsThaw(c):
-		return fmt.Sprintf("node %d already led when node %d ran again", c.Leader, o.Node)
-	case isFirst && at-o.Started.UnixMilli() < joinsWithinMs:
-		return fmt.Sprintf("node %d already led when node %d started", c.Leader, o.Node)
-	case isFirst, spans[len(spans)-1].State == Unknown:
-		return fmt.Sprintf("node %d already led when node %d made contact", c.Leader, o.Node)
-	case !c.Handover && c.Reason == earlier[len(earlier)-1].Reason: // That reason explains the loss of a leader.
-		return fmt.Sprintf("node %d was elected", c.Leader)
-	}
-	return c.Reason
 }
 
 // lastContact returns when the leader before a change was last heard, but no time before the last of the spans.
@@ -165,8 +143,6 @@ const (
 	// noticesWithinMs is how long a node may run again before it notices that it was frozen. A change that lies further
 	// back in the pause came before the freeze, whose start the node knows only roughly.
 	noticesWithinMs = 2000
-	// joinsWithinMs is how long a node may take from its start to its first contact with the leaders.
-	joinsWithinMs = 30_000
 )
 
 // pauseBefore returns the time in which the observer was frozen, if that has ended just before a time.

@@ -141,11 +141,48 @@ func TestSpans_showNoElectionThatTheObserverHasNotSeen(t *testing.T) {
 		},
 	} {
 		var got []string
-		for _, span := range o.Spans(append(changes{first}, c.later...), []record.NodeID{1, 2, 3}, 3) {
+		all := append(changes{{At: at(100), Leader: none, Epoch: 1}, first}, c.later...)
+		for _, span := range o.Spans(explained(o, all), []record.NodeID{1, 2, 3}, 3) {
 			got = append(got, span.Reason)
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// explained is Explain for changes that are oldest first, in a cluster of three nodes.
+func explained(o Observer, changes []wire.LeaderChange) []wire.LeaderChange {
+	slices.Reverse(changes)
+	o.Explain(changes, 3)
+	slices.Reverse(changes)
+	return changes
+}
+
+func TestExplain_saysAlreadyLedOnlyOfAnEpochThatTheObserverHasKnown(t *testing.T) {
+	type changes = []wire.LeaderChange
+	at := time.UnixMilli
+	const none, elected = record.NoNode, "node 2 was elected"
+	started := wire.LeaderChange{At: at(100), Leader: none, Epoch: 4}
+	led := wire.LeaderChange{At: at(200), Leader: 2, Epoch: 4}
+	lost := wire.LeaderChange{At: at(5000), Leader: none, Epoch: 4}
+	o := Observer{Node: 1, Started: at(0), Absences: []Absence{{2, 5000, 15_000}, {3, 5000, stillOpen}}}
+	for _, c := range []struct {
+		earlier changes
+		epoch   record.Epoch
+		voted   bool
+		want    string
+	}{
+		{changes{started}, 5, true, elected},
+		{changes{started}, 5, false, "node 1 did not see the election of node 2"},
+		{changes{started}, 4, true, "node 2 already led when node 1 started"},
+		{changes{started, led, lost}, 5, true, elected},
+		{changes{started, led, lost}, 5, false, "node 1 did not see the election of node 2"},
+		{changes{started, led, lost}, 4, true, "node 2 already led when node 1 made contact"},
+	} {
+		last := wire.LeaderChange{At: at(15_100), Leader: 2, Epoch: c.epoch, Voted: c.voted, Reason: elected}
+		if got := explained(o, append(c.earlier, last))[len(c.earlier)].Reason; got != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }
