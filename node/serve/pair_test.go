@@ -133,3 +133,13 @@ func TestPair_hasFieldsForWhatItsTextSays(t *testing.T) {
 		}
 	}
 }
+
+func TestPair_takesNoFounderThatIsNotRegisteredForAWitness(t *testing.T) {
+	const founder = 4
+	s := seenBy(twoNodes(t, false), "ab", "ab", 'a')
+	s.voters = append(s.voters, founder)
+	s.up[founder] = true
+	if got, state := describePair(s); got.Text != "" || state != "" {
+		t.Errorf("%+v", got)
+	}
+}
