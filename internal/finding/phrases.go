@@ -10,7 +10,7 @@ const AdviseRepair = "if this is the only node, run `edgectl repair` on its data
 	"which keeps all that is whole; " +
 	"in a larger cluster move the directory away and start this node with an empty one, the other nodes have the data"
 
-// FeaturesEnabled follows the names of features in their event. The page leaves that event out.
+// FeaturesEnabled stands in the event about features. The page leaves that event out.
 const FeaturesEnabled = " are now supported by all nodes"
 
 // Advertising follows the verdict of edged config validate. The doctor asks the running node for its address instead.

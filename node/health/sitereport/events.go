@@ -5,23 +5,25 @@ import (
 	"strings"
 
 	"edged/internal/finding"
+	"edged/internal/text/gowords"
 	"edged/node/health/judge"
 	"edged/transport/wire"
 )
 
-// forOwner leaves out the events about features, which ask nothing of an owner. It also gives today's wording to two
-// events that older releases have stored, because their words contradict the headline.
+// forOwner leaves out the events about features, which ask nothing of an owner. It gives plain words to Go's errors,
+// and today's wording to two events that older releases have stored, because their words contradict the headline.
 func forOwner(events []wire.NodeEvent) []wire.NodeEvent {
 	var kept []wire.NodeEvent
 	for _, e := range events {
 		//nolint:gocritic // An event is stored as a kind and a text. Writer and reader share the constant.
 		isAboutFeatures := e.Kind == "config" && strings.Contains(e.Text, finding.FeaturesEnabled)
-		if isAboutFeatures {
+		if isAboutFeatures || isCutListOfFeatures(e) {
 			continue
 		}
 		if e.Kind == "membership" {
 			e.Text = reworded(e.Text)
 		}
+		e.Text = gowords.Replace(e.Text)
 		kept = append(kept, e)
 	}
 	return kept

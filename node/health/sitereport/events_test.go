@@ -11,14 +11,19 @@ func TestForOwner_omitsFeaturesAndRewordsStoredEvents(t *testing.T) {
 	var got []string
 	for _, e := range forOwner([]wire.NodeEvent{
 		{Kind: "config", Text: "users, data files are now supported by all nodes"},
+		{Kind: "config", Text: "these features are now supported by all nodes: users, data f…"},
+		{Kind: "config", Text: "backlogs that wait until a disk is low, topics with an upstream, compacted t…"},
 		{Kind: "config", Text: "the settings were read again"},
 		{Kind: "membership", Text: "node 1 (pi1) is lost"},
 		{Kind: "membership", Text: "b may fail: a goes on. If a is lost, run on b: edgectl node recover"},
-		{Kind: "disk", Text: "a file is lost"},
+		{Kind: "disk", Text: "a file is lost: context canceled"},
 	}) {
 		got = append(got, e.Text)
 	}
-	want := []string{"the settings were read again", "node 1 (pi1) is away", "b may fail: a goes on.", "a file is lost"}
+	want := []string{
+		"the settings were read again", "node 1 (pi1) is away", "b may fail: a goes on.",
+		"a file is lost: the request was broken off",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}

@@ -1,11 +1,21 @@
 package sitereport
 
-import "strings"
+import (
+	"strings"
+
+	"edged/record"
+	"edged/transport/wire"
+)
 
 // This file reads the texts of events that older releases have stored. A quiet node keeps such events for years.
-// Release 0.8 is the last that has written them.
 
-// reworded returns the text of an event about membership as this release writes it.
+// isCutListOfFeatures reports whether an event is the list of all features of release 0.13, which was cut before its
+// verb.
+func isCutListOfFeatures(e wire.NodeEvent) bool {
+	return e.Kind == "config" && strings.HasSuffix(e.Text, "…") && strings.Contains(e.Text, record.SparedBacklogs.Name)
+}
+
+// reworded returns the text of an event about membership of release 0.8 as this release writes it.
 func reworded(text string) string {
 	if node, found := strings.CutSuffix(text, " is lost"); found {
 		return node + " is away"
