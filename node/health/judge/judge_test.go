@@ -120,7 +120,7 @@ func TestCluster_blamesNoFirewallForAProcessThatHangs(t *testing.T) {
 	facts.Answers[1] = Answer{Probes: []wire.Reach{{Node: 3, Protocol: "native", Problem: "timeout"}}}
 	facts.Answers[3] = Answer{Err: context.DeadlineExceeded}
 	wantSentences(t, facts,
-		"pi3: it did not report its state in time; if that lasts, see the log there: journalctl -u edged")
+		"pi3 does not answer; if that lasts, see the log there: journalctl -u edged")
 }
 
 func TestCluster_believesTheNodeThatKnowsTheLatestBackup(t *testing.T) {
@@ -189,4 +189,20 @@ func TestCluster_givesNoAdviceToRemoveABoardFromOneImage(t *testing.T) {
 	}
 	wantSentences(t, facts, "machine (3) has been away for less than a minute. Nothing is lost. "+
 		"Check that it is running and reachable; if it is permanently lost, put in a spare board")
+}
+
+func TestCluster_warnsOfTooFewReplicasBesideAPartitionWithoutALeader(t *testing.T) {
+	st := wire.Status{Partitions: 14, Leaderless: 1, UnderReplicated: 14, MetadataLeader: 1}
+	facts := threeNodes(st, wire.NodeDescription{}, wire.NodeDescription{})
+	facts.Metadata.Nodes[2].AwayMs = -1
+	facts.HidesTopics = true
+	got := strings.Join(sentences(facts), "\n")
+	for _, want := range []string{
+		"pi3 is away.", "1 of the whole cluster's 14 partitions has no leader",
+		"13 of the whole cluster's 14 partitions have too few replicas in sync. Do not stop a node.",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in:\n%s", want, got)
+		}
+	}
 }

@@ -80,10 +80,9 @@ func (c *cluster) replication(nodesAreWell bool) (all []finding.Finding) {
 	const seeWhich = " To see which partitions, type: edgectl partition list"
 	st := c.Status
 	unplaceable, _, _ := TooFewNodes(c.Metadata)
-	behind := int(st.UnderReplicated) - unplaceable
+	// The partitions without a leader have a finding of their own.
+	behind := int(st.UnderReplicated-st.Leaderless) - unplaceable
 	switch {
-	case st.Leaderless > 0:
-		return nil // The missing leaders come first.
 	case behind > 0 && nodesAreWell:
 		what := c.ofPartitions(behind, "is", "are") + " still being copied to all replicas."
 		do := "Wait before you stop a node." + seeWhich
@@ -91,6 +90,8 @@ func (c *cluster) replication(nodesAreWell bool) (all []finding.Finding) {
 	case behind > 0:
 		what := c.ofPartitions(behind, "has", "have") + " too few replicas in sync."
 		return one(finding.UnderReplicated, record.NoNode, finding.Warning, what, "Do not stop a node."+seeWhich)
+	case st.Leaderless > 0:
+		return nil
 	case st.Partitions > 0 && st.UnderReplicated == 0:
 		what := units.Count(st.Partitions, "partition") + ", each with a leader and all replicas in sync"
 		all = one(finding.UnderReplicated, record.NoNode, finding.OK, what, "")
@@ -144,7 +145,11 @@ func TooFewNodes(md wire.Metadata) (partitions int, what, do string) {
 
 // ofPartitions begins a sentence, such as "2 of 6 partitions have".
 func (c *cluster) ofPartitions(n int, singular, plural string) string {
-	return fmt.Sprintf("%d of %s %s", n, units.Count(c.Status.Partitions, "partition"), verb(n, singular, plural))
+	all := units.Count(c.Status.Partitions, "partition")
+	if c.HidesTopics {
+		all = "the whole cluster's " + all
+	}
+	return fmt.Sprintf("%d of %s %s", n, all, verb(n, singular, plural))
 }
 
 func verb(n int, singular, plural string) string {

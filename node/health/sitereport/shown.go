@@ -32,6 +32,7 @@ func (s Site) ShownTo(r admin.Reader) *Site {
 	topics := slices.Clone(s.facts.Metadata.Topics)
 	s.facts.Metadata.Topics = slices.DeleteFunc(topics, func(t wire.Topic) bool { return !r.SeesTopic(t.Name) })
 	if len(s.facts.Metadata.Topics) < len(topics) {
+		s.facts.HidesTopics = true
 		s.facts.Metadata.Nodes = withLeadsOfTopics(s.facts.Metadata)
 	}
 	s.More = []string{}
