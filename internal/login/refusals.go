@@ -25,7 +25,14 @@ func (d *Desk) TurnedAway(r refusals.Refusal) {
 func (d *Desk) SignedIn(protocol refusals.Protocol, address, user, client string) {
 	d.refusals.mu.Lock()
 	defer d.refusals.mu.Unlock()
-	d.refusals.table.SignedIn(protocol, address, user, client)
+	d.refusals.table.SignedIn(refusals.Client{Protocol: protocol, Address: address, User: user, ID: client}, time.Now())
+}
+
+// Replies says which of some refused clients have signed in at this node since.
+func (d *Desk) Replies(questions []refusals.Question) []refusals.Reply {
+	d.refusals.mu.Lock()
+	defer d.refusals.mu.Unlock()
+	return d.refusals.table.Replies(questions, time.Now())
 }
 
 // Refusals returns who was turned away, the newest line first.

@@ -71,12 +71,15 @@ type Line struct {
 	Refusal
 	Count int64     `json:"count"`
 	Last  time.Time `json:"last"`
-	// SeveralClients is true if each of the refusals had another client id. Client is then the last of the ids, and
-	// OtherClients has some of those before it.
+	// SeveralClients is true if the refusals had several client ids, of which the table has seen none again. Client is
+	// then the last of the ids, and OtherClients has some of those before it, the newest first.
 	SeveralClients bool     `json:"several_clients,omitempty"`
 	OtherClients   []string `json:"other_clients,omitempty"`
-	// SignedInSince is true if the client has signed in at that node after its last wrong password.
+	// SignedInSince is true if the client has signed in after its last failed sign-in or failed TLS.
 	SignedInSince bool `json:"signed_in_since,omitempty"`
+	// Ages says how long ago Client and each of OtherClients were refused, because the nodes' clocks may differ. Only
+	// nodes exchange the ages, and release 0.13 sends none.
+	Ages []time.Duration `json:"-"`
 }
 
 // Listing has the lines of a cluster, the newest first.

@@ -17,15 +17,20 @@ const (
 	// maxNameBytes and maxReasonBytes bound the texts of a line.
 	maxNameBytes   = 128
 	maxReasonBytes = 400
-	// maxEarlier bounds the refusals that a line of several ids remembers, beside its last.
-	maxEarlier = 7
+	// maxEarlier bounds the refusals that a line of several ids remembers, beside its last. So as many clients as an
+	// address has lines may take turns, and each is recognized when it comes again.
+	maxEarlier = maxPerAddress - 1
+	// maxOtherBytes bounds the Line.OtherClients of all lines together. Each takes otherOverheadBytes beside its text.
+	maxOtherBytes      = maxLines * maxNameBytes
+	otherOverheadBytes = 11
 	// ipv6NetworkBits is the length of the prefix within which one machine can choose its addresses.
 	ipv6NetworkBits = 64
 )
 
 // Table counts the refusals of one node. The zero value is an empty table. A Table has no clock and no lock.
 type Table struct {
-	rows []*row // The row that has gone longest without a refusal comes first.
+	rows    []*row // The row that has gone longest without a refusal comes first.
+	signIns signIns
 }
 
 // row is a line, with what the table finds the line by.
@@ -69,7 +74,7 @@ func (t *Table) take(r Refusal) *row {
 		case !old.hasCauseOf(r):
 		case old.Client == r.Client && !old.SeveralClients:
 			return t.remove(old)
-		case isAboutUser && (old.SeveralClients || old.Count == 1):
+		case isAboutUser && !old.SignedInSince && (old.SeveralClients || old.Count == 1):
 			shared = old
 		}
 	}
@@ -118,24 +123,14 @@ func (w *row) hasCauseOf(r Refusal) bool {
 	return !isByReason || w.Reason == r.Reason
 }
 
-// otherClients returns the newest of the earlier ids that fit into maxNameBytes together.
-func (w *row) otherClients() (ids []string) {
-	room := maxNameBytes
-	for _, l := range slices.Backward(w.earlier) {
-		room -= len(l.Client)
-		if room < 0 {
-			break
-		}
-		ids = append(ids, l.Client)
-	}
-	return ids
-}
-
-// SignedIn notes that a client has got in. Its id tells the client from others at its address, or else its user does.
-func (t *Table) SignedIn(protocol Protocol, address, user, client string) {
+// SignedIn notes that a client has got in at now.
+func (t *Table) SignedIn(c Client, now time.Time) {
+	c.User = cut(c.User, maxNameBytes)
+	c.ID = cut(c.ID, maxNameBytes)
+	t.signIns.add(c, now)
+	// The table forgets a sign-in sooner than a line, so the line keeps the news.
 	for _, w := range t.rows {
-		isSameClient := w.Address == address && w.Client == client && (client != "" || w.User == user)
-		if isSameClient && w.Protocol == protocol && w.Kind == Password && !w.SeveralClients {
+		if w.mayEndBySignIn() && !w.SeveralClients && w.client(w.Client).mayBe(c) {
 			w.SignedInSince = true
 		}
 	}
@@ -188,10 +183,19 @@ func (t *Table) mostDispensable() int {
 // was set after a refusal.
 func (t *Table) Lines(now time.Time) []Line {
 	lines := make([]Line, 0, len(t.rows))
+	room := maxOtherBytes
 	for _, w := range slices.Backward(t.rows) {
 		line := w.Line
-		line.OtherClients = w.otherClients()
 		age := now.Sub(line.Last)
+		line.Ages = []time.Duration{age}
+		for _, other := range slices.Backward(w.earlier) {
+			room -= len(other.Client) + otherOverheadBytes
+			if room < 0 {
+				break
+			}
+			line.OtherClients = append(line.OtherClients, other.Client)
+			line.Ages = append(line.Ages, now.Sub(other.Last))
+		}
 		line.Last = now.Add(-age).UTC().Truncate(time.Millisecond)
 		lines = append(lines, line)
 	}

@@ -133,17 +133,38 @@ func TestTable_aSignInEndsOnlyTheWrongPasswordOfItsClient(t *testing.T) {
 	wrong := Refusal{Protocol: MQTT, Kind: Password, Address: "10.0.0.7", User: "ann", Client: "hall"}
 	hasEnded := func() bool { return table.Lines(start)[0].SignedInSince }
 	table.Add(wrong, start)
-	table.SignedIn(MQTT, "10.0.0.8", "ann", "hall")
-	table.SignedIn(MQTT, "10.0.0.7", "ann", "door")
+	table.SignedIn(Client{MQTT, "10.0.0.8", "ann", "hall"}, start)
+	table.SignedIn(Client{MQTT, "10.0.0.7", "ann", "door"}, start)
 	if hasEnded() {
 		t.Error("another client has ended it")
 	}
-	table.SignedIn(MQTT, "10.0.0.7", "ann", "hall")
+	table.SignedIn(Client{MQTT, "10.0.0.7", "ann", "hall"}, start)
 	if !hasEnded() {
 		t.Error("its client has not ended it")
 	}
 	table.Add(wrong, start)
 	if hasEnded() {
 		t.Error("a new refusal counts as ended")
+	}
+}
+
+func TestTable_countsEachOfTheSensorsThatTakeTurnsBehindOneAddress(t *testing.T) {
+	var table Table
+	round := func() {
+		for i := range maxPerAddress {
+			id := fmt.Sprint("sensor-with-a-long-name-", i)
+			table.Add(Refusal{Kind: Password, Address: "10.0.0.7", User: "ann", Client: id}, start)
+		}
+	}
+	round()
+	if lines := table.Lines(start); len(lines) != 1 || len(lines[0].OtherClients) != maxPerAddress-1 {
+		t.Errorf("after one round the lines are %+v", lines)
+	}
+	round()
+	round()
+	lines := table.Lines(start)
+	isMiscounted := func(l Line) bool { return l.Count != 3 || l.SeveralClients }
+	if len(lines) != maxPerAddress || slices.ContainsFunc(lines, isMiscounted) {
+		t.Errorf("after three rounds the lines are %+v", lines)
 	}
 }

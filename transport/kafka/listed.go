@@ -35,7 +35,7 @@ func (q *call) list() {
 		c.unlist()
 		key := kafkaclients.Key{ID: q.clientID, User: c.Who.Name, Host: q.host()}
 		c.row = c.s.cfg.Clients.Connect(key, time.Now())
-		c.s.cfg.Desk.SignedIn(refusals.Kafka, key.Host, key.User, "")
+		c.s.cfg.Desk.SignedIn(refusals.Kafka, key.Host, key.User, key.ID)
 		if software := c.client.Load(); software != nil {
 			c.row.Runs(*software)
 		}

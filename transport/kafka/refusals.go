@@ -15,11 +15,11 @@ func (q *call) turnedAway(kind refusals.Kind, reason string) {
 	q.countCause(refusals.Cause{Kind: kind, Reason: reason})
 }
 
-// countCause counts a client that has failed to sign in, under the name that it has given if that name may be shown.
+// countCause counts a client that has failed to sign in, under those of its names that may be shown.
 func (q *call) countCause(cause refusals.Cause) {
 	c := q.conn
 	given := c.signing.given()
-	r := cause.Of(q.host(), cmp.Or(given.Shown(given.Name), c.Who.Name), "")
+	r := cause.Of(q.host(), cmp.Or(given.Shown(given.Name), c.Who.Name), given.Shown(q.clientID))
 	r.Protocol = refusals.Kafka
 	c.s.cfg.Desk.TurnedAway(r)
 }
@@ -35,9 +35,8 @@ func (s saslState) given() refusals.SignIn {
 // countFailedStep counts the error of a SASL message.
 func (q *call) countFailedStep(err error) {
 	switch {
-	case errors.Is(err, record.ErrNotReady), errors.Is(err, record.ErrBusy): // The client is not at fault.
-	case !login.News(err):
-		q.turnedAway(refusals.Password, "too many wrong passwords came from this address")
+	case errors.Is(err, record.ErrNotReady), errors.Is(err, record.ErrBusy):
+		// The password may be right, as after a sign-in that was broken off. So the client's line keeps its reason.
 	case errors.Is(err, login.ErrWrong):
 		q.countCause(q.conn.signing.given().Cause(refusals.Kafka, err))
 	default:
