@@ -114,7 +114,8 @@ func TestPage_showsRefusalsAndManyClientsOnAPhone(t *testing.T) {
 	b.equals(`document.getElementById("views").getBoundingClientRect().bottom < innerHeight / 3`, "true")
 	b.shows("#refusals", "192.0.2.0", `<img src=x>\u202e`, "user plc7", "12 times", "password is wrong", "Correct the",
 		"refusals of pi3 are missing")
-	b.shows("#listeners", "Only its own machine", "pi3 is away")
+	b.shows("#listeners", "Only its own machine")
+	b.shows("#h-connected + p", "pi3 is away")
 	b.shows("#roster", "Connected by MQTT: 10,000", "9,800 more", "(no id)", "192.0.2.7:51234",
 		"MQTT 3.1.1", "no TLS", "hall/#")
 	b.shows("#absent", "at most 12 messages waiting")

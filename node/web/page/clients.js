@@ -50,10 +50,13 @@ function filtersOf(c) {
 // rank moves a part in which a search has found nothing below the others, so that a phone shows the hits.
 const rank = (part, found) => $(part).classList.toggle("unmatched", search() !== "" && !found);
 
+const idsOf = r => [r.client, ...r.other_clients ?? []];
+// The node names only the last of many ids, and does not know how often the others have come.
+const lacksIDs = r => r.several_clients && r.count > idsOf(r).length;
+
 function refusalEntry(r) {
-  const ids = [r.client, ...r.other_clients ?? []];
-  const shared = r.several_clients && (r.count > ids.length ? `and ${count(r.count - ids.length, "more id")}, once each` : "once each");
-  const facts = [...ids, shared || count(r.count, "time"), userOf(r), r.protocol + " on " + r.node, "last " + when(r.last)];
+  const times = lacksIDs(r) ? `and others, ${count(r.count, "time")} in all` : r.several_clients ? "once each" : count(r.count, "time");
+  const facts = [...idsOf(r), times, userOf(r), r.protocol + " on " + r.node, "last " + when(r.last)];
   if (r.signed_in_since) return entry(r.address, facts, make("div", "Has signed in since. Before that: " + r.reason, "soft"));
   return entry(r.address, facts, make("div", r.reason, "bad"), wrap("div", ...withCode(r.advice)));
 }
@@ -62,7 +65,7 @@ function drawRefusals(answer) {
   refused = answer;
   const wanted = search().toLowerCase();
   const matches = text => text.toLowerCase().includes(wanted);
-  const textsOf = r => [r.address, r.user, r.client, ...r.other_clients ?? [], r.reason, r.protocol + " on " + r.node];
+  const textsOf = r => [r.address, r.user, ...idsOf(r), r.reason, r.protocol + " on " + r.node];
   const found = answer.refusals.filter(r => textsOf(r).some(matches))
     .sort((a, b) => Boolean(a.signed_in_since) - Boolean(b.signed_in_since));
   const shown = showsAllRefusals ? found : found.slice(0, firstRefusals);
@@ -70,9 +73,9 @@ function drawRefusals(answer) {
   rank("turned-away", found.length);
   $("all-refusals").hidden = shown.length === found.length;
   setText($("all-refusals"), "Show all " + number(found.length));
-  const none = found.length ? "" : wanted ? "No refusal matches. " : "No client was turned away. ";
-  const missing = answer.missing.length ? "The refusals of " + answer.missing.sort().join(", ") + " are missing." : "";
-  setText($("refusals-note"), none + missing);
+  const doubt = answer.refusals.some(lacksIDs) ? ", but a line names only the last of its ids." : ".";
+  setText($("refusals-note"), found.length ? "" : wanted ? "No refusal matches" + doubt : "No client was turned away.");
+  setText($("refusals-missing"), answer.missing.length ? `The refusals of ${answer.missing.sort().join(", ")} are missing.` : "");
 }
 
 // fill shows the entries of a list that the node has cut.
@@ -84,8 +87,8 @@ function fill(id, title, all, entries) {
 
 function drawClients({nodes, clients, connected, sessions, away}) {
   nodes.sort((a, b) => (a.name > b.name) - (a.name < b.name));
-  setChildren($("listeners"), nodes.flatMap(n =>
-    n.missing ? make("li", n.missing, "warn") : n.listeners.map(sentence => make("li", sentence))));
+  setChildren($("listeners"), nodes.flatMap(n => n.listeners ?? []).map(sentence => make("li", sentence)));
+  setText($("roster-missing"), nodes.flatMap(n => n.missing ?? []).join(" "));
   fill("connected", "Connected by MQTT", connected, clients.map(c => entry(c.unnamed ? "(no id)" : c.client,
     [userOf(c), c.address, "on " + c.node_name, "MQTT " + c.protocol, c.websocket && "WebSocket", c.tls ? "TLS" : "no TLS",
       "since " + when(c.since)], filtersOf(c))));

@@ -37,8 +37,8 @@ function show(c) {
     if (n.witness) state.append(make("span", " witness", "soft"));
     lasts.hidden = !wear;
     const problems = n.problems.map(p => wrap("small", ...explained(c.findings, p)));
-    return [name(n.name, ...problems), state, make("td", number(n.leads), "n wide"),
-      make("td", disk(n), "n"), lasts, make("td", bytes(n.memory_bytes), "n wide")];
+    return [name(n.name, ...problems), state, make("td", disk(n), "n"), lasts,
+      make("td", bytes(n.memory_bytes), "n wide")];
   });
   lock(c.lock);
   topics(c);

@@ -50,6 +50,7 @@ const aboutNodes = sentence => sentence
 let seesCluster = true, hasAsked = false;
 // viewer and cluster are the last answers of api/viewer and api/cluster.
 let viewer, cluster, answeredAt = Date.now();
+let isSilent = false, seesNothing = false;
 
 class Silence extends Error {}
 
@@ -71,7 +72,6 @@ async function askViewer() {
   if (viewer && identity(viewer) !== identity(now)) location.reload();
   viewer = now;
   setText($("viewer"), now.user && "Signed in as " + now.user);
-  main.classList.toggle("without-messages", !now.may.messages);
 }
 
 // ask returns what to say if the node does not know how the cluster is.
@@ -96,7 +96,7 @@ async function ask() {
 // showNames takes the topics of a user who may not describe the cluster.
 function showNames(names) {
   say(viewer?.outage ? "unwell" : "", [viewer?.outage ?? ""]);
-  showHint(!names.length);
+  seesNothing = !names.length;
   showTopicNames(names);
   offerTopics(names.map(name => ({name, end: 1})));
 }
@@ -108,7 +108,6 @@ function showSite(c) {
   const namesClients = c.well && (c.dead_devices || c.turns_away); // A name may contain a full stop.
   const headline = namesClients ? [c.sentence] : split(aboutNodes(c.sentence));
   say(c.well && !namesClients ? "well" : "unwell", headline, c);
-  showHint(false);
   setText($("cluster"), "edged · " + c.cluster);
   $("age").textContent = clock(c.at);
   showCluster(c);
@@ -118,12 +117,18 @@ function showSite(c) {
 
 const linkTo = (href, text) => Object.assign(make("a", text), {href});
 
-// A user who may not read messages gets the missing right in place of the advice to send the first one.
-function showHint(seesNothing) {
-  const needsRight = seesNothing || (viewer?.may.messages === false && !$("welcome").hidden);
-  const right = withCode("To see devices and charts, your user needs: `edgectl acl allow USER read history:`");
-  const hint = cluster?.turns_away ? [linkTo("#view=clients", "Clients says what to do.")] : needsRight ? right : [];
-  setChildren($("hint"), hint.length ? [wrap("span", ...hint)] : []);
+// In an outage the node cannot know that the site has no messages.
+const isOutage = () => viewer?.outage || cluster?.findings?.some(f => ["leaderless", "no_metadata_leader"].includes(f.code));
+
+// hint returns the line below the headline. A user who may not read messages gets the missing right in place of the
+// advice to send the first message.
+function hint() {
+  if (isSilent) return otherPages().flatMap((a, i, all) => [i ? ", " : "The same page is on ", a, all[i + 1] ? "" : "."]);
+  const refusal = view === "devices" && cluster?.refusal;
+  if (refusal || cluster?.turns_away) return [refusal ? refusal + " " : "", linkTo("#view=clients", "Clients says what to do.")];
+  const isWelcomed = !$("overview").hidden && !$("welcome").hidden;
+  const needsRight = seesNothing || (viewer?.may.messages === false && isWelcomed);
+  return needsRight ? withCode("To see devices and charts, your user needs: `edgectl acl allow USER read history:`") : [];
 }
 
 // otherPages returns links to this view on the other nodes. A loopback address leads there only from the same machine.
@@ -140,8 +145,6 @@ function saySilence() {
   const name = cluster?.nodes.find(n => n.id === cluster.node)?.name ?? "This node";
   const since = cluster ? ` What you see is from ${clock(cluster.at)}.` : "";
   say("unwell", [name + " does not answer." + since, "Look at its power and its network."]);
-  const links = otherPages().flatMap((a, i) => [i ? ", " : "The same page is on ", a]);
-  setChildren($("hint"), links.length ? [wrap("span", ...links, ".")] : []);
 }
 
 // look asks once. Without an answer, all that the page shows is old.
@@ -149,10 +152,12 @@ async function look() {
   let isCurrent = false;
   try {
     const trouble = await ask();
+    isSilent = false;
     if (trouble) say("unwell", split(trouble));
     isCurrent = !trouble;
   } catch (e) {
-    if (e instanceof Silence) saySilence();
+    isSilent = e instanceof Silence;
+    if (isSilent) saySilence();
     else say("unwell", split("This page does not understand the answer of its node: " + e.message));
   }
   main.classList.toggle("outdated", !isCurrent);
@@ -198,6 +203,9 @@ function refresh() {
   devices.tick(view === "devices" || view === "key");
   refreshValues();
   refreshKey();
+  $("invitation").hidden = viewer?.may.messages === false || Boolean(isOutage());
+  const words = hint();
+  setChildren($("hint"), words.length ? [wrap("span", ...words)] : []);
   setTitle();
 }
 
