@@ -77,7 +77,7 @@ func TestFeatures_waitForEveryNode(t *testing.T) {
 			for _, n := range nodes {
 				events, _ := n.board.Events.After(0)
 				for _, e := range events {
-					if strings.Contains(e.Text, "share groups are now supported") {
+					if strings.Contains(e.Text, "are now supported by all nodes: share groups") {
 						enabled += int(e.Count)
 					}
 				}

@@ -208,7 +208,7 @@ func TestRefusals_countKafkaClientsThatFailToSignIn(t *testing.T) {
 		if kafkaAs(t, n, "bob", "hunter3").Ping(within(t)) == nil || byPlain.Ping(within(t)) == nil {
 			t.Fatal("a client has signed in")
 		}
-		wantRefusals(t, n, "Kafka password / 2: the user name is missing", "Kafka password bob/ ", "Kafka tls / ")
+		wantRefusals(t, n, "Kafka password / 2: the user name is missing", "Kafka password bob/kgo ", "Kafka tls /kgo ")
 	})
 }
 
@@ -269,7 +269,7 @@ func TestRefusals_hideASwappedPassword(t *testing.T) {
 		if err == nil || kafkaAs(t, n, "hunter2", "bob").Ping(within(t)) == nil {
 			t.Fatal("a client has signed in")
 		}
-		wantRefusals(t, n, "Kafka password / ", "MQTT password / 1: the user name and the password may be swapped",
+		wantRefusals(t, n, "Kafka password /kgo ", "MQTT password / 1: the user name and the password may be swapped",
 			`MQTT password bob /c 1: the user "bob " is not known`, "MQTT password bob/c 1: the password is missing")
 		n.audit.Summarize(true)
 		wantEvents(t, n, `user "bob" at 127.0.0.1 failed to sign in`, "the last by a client at")

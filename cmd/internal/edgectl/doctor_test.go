@@ -172,7 +172,8 @@ func TestDoctor_partitions(t *testing.T) {
 		verdict finding.Severity
 		text    string
 	}{
-		{wire.Status{Partitions: 6, Leaderless: 2, UnderReplicated: 3}, verdictFailure, "2 of 6 partitions have no leader"},
+		{wire.Status{Partitions: 6, Leaderless: 2, UnderReplicated: 2}, verdictFailure,
+			"2 of 6 partitions have no leader"},
 		{wire.Status{Partitions: 6, UnderReplicated: 3}, verdictWarning, "3 of 6 partitions are still being copied"},
 		{wire.Status{Partitions: 1}, verdictOK, "1 partition, each with a leader"},
 	} {
