@@ -17,7 +17,7 @@ func signInAs(t *testing.T, n *node, id, password string) rawMQTT {
 	return conn
 }
 
-// failTogether gives a wrong password under each id. The node pauses before it answers, so the sensors do not take turns.
+// failTogether gives a wrong password under each id. The node pauses before each answer, so all ask at once.
 func failTogether(t *testing.T, n *node, ids ...string) {
 	const version311, cleanWithPassword = 4, 0xc2
 	var conns []rawMQTT

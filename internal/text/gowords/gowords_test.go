@@ -9,7 +9,7 @@ func TestReplace_translatesGoAndLeavesNamesAlone(t *testing.T) {
 		"busy\ncontext canceled":                                "busy\nthe request was broken off",
 		"pi2: dial tcp [::1]:7400: connect: connection refused": "pi2: the connection was refused",
 		"read tcp 10.0.0.1:5->10.0.0.2:7400: i/o timeout":       "no answer came in time",
-		`key "a: context canceled": unexpected EOF`:             `key "a: context canceled": the data has ended too early`,
+		`"a: EOF": unexpected EOF`:                              `"a: EOF": the data has ended too early`,
 		"topic EOF: EOFs":                                       "topic EOF: EOFs",
 	} {
 		if got := Replace(text); got != want {

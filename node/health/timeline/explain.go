@@ -15,7 +15,7 @@ const opensWithin = 30 * time.Second
 // Explain corrects the reasons of the changes to a leader, in a cluster of so many nodes. The changes are newest first.
 //
 // A replica calls each leader elected that is new to it, also if the replica has only started or returned. But the
-// observer has seen an election only if it was there, and knows an earlier leader only by an epoch that has not changed.
+// observer knows of an election by its own vote, and of an earlier leader by an epoch that has not changed.
 func (o Observer) Explain(changes []wire.LeaderChange, nodes int) {
 	earlier := map[record.TopicPartition][]wire.LeaderChange{}
 	for i, c := range slices.Backward(changes) {
@@ -36,7 +36,8 @@ func (o Observer) whyLeads(c wire.LeaderChange, earlier []wire.LeaderChange, nod
 	isFirst := led.Leader == record.NoNode
 	isNewLeader := c.Epoch != led.Epoch
 	created, isKnown := o.Created[c.Topic]
-	wasAway := len(sinceLed) > 0 && o.mayHaveMissedLeader(led, sinceLed[0].At.UnixMilli(), []wire.LeaderChange{c}, nodes)
+	wasAway := len(sinceLed) > 0 &&
+		o.mayHaveMissedLeader(led, sinceLed[0].At.UnixMilli(), []wire.LeaderChange{c}, nodes)
 	switch {
 	case isFirst && isKnown && o.sawFirstElection(created, c.At.UnixMilli()):
 		return c.Reason
