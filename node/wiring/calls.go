@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"edged/internal/refusals"
 	"edged/node/metadata"
 	"edged/node/mqtt/queuekeeper"
 	"edged/node/repair/split"
@@ -71,6 +72,7 @@ func (n *Node) ownCalls() []rpc.Handler {
 		callNetwork.Handle(n.handleNetwork),
 		callCertificates.Report(n.ownCertificates),
 		callRefusals.Report(n.ownRefusals),
+		callSignIns.Report(func(asked []refusals.Question) []refusals.Reply { return n.ports.auth.Replies(asked) }),
 		callLock.Report(n.ownLock),
 		callKafkaClients.Report(n.ownKafkaClients),
 	}

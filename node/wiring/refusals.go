@@ -9,7 +9,9 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
+	"time"
 
 	"edged/internal/admin"
 	"edged/internal/fanout"
@@ -26,6 +28,9 @@ import (
 
 const callRefusals = rpc.Call[rpc.Nothing, []refusals.Line](rpc.Refusals)
 
+// callSignIns asks a node which of some refused clients have signed in there. Release 0.13 lacks the call.
+const callSignIns = rpc.Call[[]refusals.Question, []refusals.Reply](rpc.SignIns)
+
 func (n *Node) ownRefusals(rpc.Nothing) []refusals.Line { return n.ports.auth.Refusals() }
 
 // listRefusals handles refusals.List. It asks all other nodes at once, so silent nodes cost one timeout together.
@@ -33,23 +38,35 @@ func (n *Node) listRefusals(ctx context.Context, caller admin.Caller, _ struct{}
 	if err := refusals.CheckReader(caller.Reader()); err != nil {
 		return refusals.Listing{}, err
 	}
-	all := refusals.Listing{Refusals: []refusals.Line{}, Missing: []string{}}
-	add := func(node string, lines []refusals.Line) {
-		for _, line := range lines {
-			line.Node = node
-			line.Last = line.Last.UTC() // Another node's time is decoded as a local time.
-			all.Refusals = append(all.Refusals, line)
+	var survey refusals.Survey
+	survey.Add(n.view.OwnText(n.cfg.NodeName), n.ownRefusals(rpc.Nothing{}), time.Now())
+	var heard sync.Mutex // It guards the survey, which needs the time of each answer.
+	askForLines := func(ctx context.Context, node *metadata.Node) (rpc.Nothing, error) {
+		lines, err := callRefusals.Send(ctx, n.peers, node.ID, rpc.Nothing{})
+		heard.Lock()
+		defer heard.Unlock()
+		survey.Add(n.view.NodeText(node.ID), lines, time.Now())
+		return rpc.Nothing{}, err
+	}
+	missing := []string{}
+	var present []*metadata.Node
+	for _, answer := range fanout.Ask(ctx, callTimeout, otherMembers(n), askForLines) {
+		if answer.Err == nil {
+			present = append(present, answer.Node)
+		} else {
+			missing = append(missing, n.view.NodeText(answer.Node.ID))
 		}
 	}
-	add(n.view.OwnText(n.cfg.NodeName), n.ownRefusals(rpc.Nothing{}))
-	for _, answer := range askOthers(ctx, n, callRefusals) {
-		if answer.Err != nil {
-			all.Missing = append(all.Missing, n.view.NodeText(answer.Node.ID))
+	if questions := survey.Questions(time.Now()); len(questions) > 0 {
+		survey.Note(n.ports.auth.Replies(questions))
+		askForReplies := func(ctx context.Context, node *metadata.Node) ([]refusals.Reply, error) {
+			return callSignIns.Send(ctx, n.peers, node.ID, questions)
 		}
-		add(n.view.NodeText(answer.Node.ID), answer.Value)
+		for _, answer := range fanout.Ask(ctx, callTimeout, present, askForReplies) {
+			survey.Note(answer.Value) // After an error there are no replies, and the refusals stay.
+		}
 	}
-	slices.SortStableFunc(all.Refusals, func(a, b refusals.Line) int { return b.Last.Compare(a.Last) })
-	return all, nil
+	return refusals.Listing{Refusals: survey.Lines(), Missing: missing}, nil
 }
 
 // secureKafka applies the rules for TLS to a Kafka port, and counts each refusal.
@@ -140,11 +157,14 @@ func hasLeftHandshake(err error) bool {
 
 // askOthers sends the call of a listing to all other registered nodes at once.
 func askOthers[V any](ctx context.Context, n *Node, call rpc.Call[rpc.Nothing, V]) []fanout.Answer[*metadata.Node, V] {
-	isSelf := func(node *metadata.Node) bool { return node.ID == n.view.Self() }
-	others := slices.DeleteFunc(slices.Clone(n.view.Members(n.view.Picture())), isSelf)
-	return fanout.Ask(ctx, callTimeout, others, func(ctx context.Context, node *metadata.Node) (V, error) {
+	return fanout.Ask(ctx, callTimeout, otherMembers(n), func(ctx context.Context, node *metadata.Node) (V, error) {
 		return call.Send(ctx, n.peers, node.ID, rpc.Nothing{})
 	})
+}
+
+func otherMembers(n *Node) []*metadata.Node {
+	isSelf := func(node *metadata.Node) bool { return node.ID == n.view.Self() }
+	return slices.DeleteFunc(slices.Clone(n.view.Members(n.view.Picture())), isSelf)
 }
 
 // revokedCertificateAdvice is the advice for a client whose certificate was revoked.
