@@ -22,7 +22,7 @@ import (
 const (
 	// headlineTimeout bounds the questions for the headline. The state of the cluster is of use without their answers.
 	headlineTimeout = 2 * time.Second
-	// refusalIsNews is how long a refusal stays in the headline of a site without records.
+	// refusalIsNews is how long a refusal stays on the first screen.
 	refusalIsNews = time.Hour
 	// maxAwayNames is the most nodes that the headline names.
 	maxAwayNames = 3
@@ -36,7 +36,7 @@ type outage struct {
 	away []string
 }
 
-// outageOf judges the partitions of the users' topics that seesTopic accepts.
+// outageOf judges the partitions of the topics that seesTopic accepts.
 func outageOf(md wire.Metadata, seesTopic func(string) bool) (o outage) {
 	names := judge.NamesOf(md.Nodes)
 	for _, n := range nodeViews(md.Nodes) {
@@ -44,13 +44,23 @@ func outageOf(md wire.Metadata, seesTopic func(string) bool) (o outage) {
 			o.away = append(o.away, names.Of(n.ID))
 		}
 	}
-	shown := slices.DeleteFunc(partitionViews(md), func(p partitionView) bool {
-		return p.Internal || !seesTopic(p.Topic)
-	})
-	all := len(shown)
-	leaderless := len(slices.DeleteFunc(shown, func(p partitionView) bool { return p.Leader != record.NoNode }))
+	var all, leaderless, usable, ofUsers int // The first two count as the map and the findings do.
+	for _, p := range partitionViews(md) {
+		if !seesTopic(p.Topic) {
+			continue
+		}
+		all++
+		if !p.Internal {
+			ofUsers++
+		}
+		if p.Leader == record.NoNode {
+			leaderless++
+		} else if !p.Internal {
+			usable++
+		}
+	}
 	switch {
-	case leaderless == all && (all > 0 || lacksMajority(md.Nodes)):
+	case usable == 0 && (ofUsers > 0 || lacksMajority(md.Nodes)):
 		o.what = "nothing can"
 	case leaderless > 0:
 		o.what = fmt.Sprintf("%d of %s cannot", leaderless, units.Count(all, "partition"))
@@ -119,20 +129,25 @@ func (s *Server) putWorstFirst(r *http.Request, c *clusterState) {
 	switch {
 	case !c.Well && c.Findings[0].Code != finding.Leaderless:
 		c.Sentence = strings.TrimSpace(s.findOutage(ctx, reader).sentence() + " " + c.Sentence)
-	case c.Well && isEmpty && c.DeadDevices == 0 && refusals.CheckReader(reader) == nil:
+	case c.Well && refusals.CheckReader(reader) == nil:
 		listing, _ := refusals.List.Call(ctx, s.cfg.Cluster.Admin(), struct{}{}) // An error leaves no lines.
-		if sentence := firstRefusal(listing.Refusals, time.Now()); sentence != "" {
+		sentence := firstRefusal(listing.Refusals, time.Now())
+		// At a site that works, the client may be a stranger, so the page only points to the refusal.
+		c.TurnsAway = sentence != "" && isEmpty && c.DeadDevices == 0
+		if c.TurnsAway {
 			c.Sentence = sentence
-			c.TurnsAway = true
+		} else {
+			c.Refusal = sentence
 		}
 	}
 }
 
-// firstRefusal returns the headline of a site without records, or "" if the site has kept no client out.
+// firstRefusal returns a sentence about the newest refusal, or "" if the site has kept no client out.
 func firstRefusal(lines []refusals.Line, now time.Time) string {
 	for _, line := range lines {
 		hadConnected := line.Kind == refusals.KeepAlive || line.Kind == refusals.TakenOver
-		if hadConnected || line.SignedInSince || now.Sub(line.Last) > refusalIsNews {
+		hasEnded := line.SignedInSince || line.Kind == refusals.Outage // The caller has found the nodes well.
+		if hadConnected || hasEnded || now.Sub(line.Last) > refusalIsNews {
 			continue
 		}
 		who := "A client"

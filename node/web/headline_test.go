@@ -21,6 +21,10 @@ func TestOutage_saysWhatAUserCannotReadOrWrite(t *testing.T) {
 		"one node away":  {true, []wire.Topic{everywhere}, ""},
 		"two nodes away": {false, []wire.Topic{everywhere, topic("hidden", 1)}, nothing},
 		"no topic yet":   {false, nil, nothing},
+		"edged's own topic": {
+			true, []wire.Topic{everywhere, topic("__mqtt", 1, 2, 3), topic("solo", 3)},
+			"pi3 is away, and 1 of 3 partitions cannot be read or written.",
+		},
 		"a local topic": {
 			false, []wire.Topic{everywhere, local},
 			"pi2 and pi3 are away, and 1 of 2 partitions cannot be read or written.",

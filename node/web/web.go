@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"edged/internal/login"
 	"edged/internal/network/sameorigin"
 	"edged/internal/rights"
+	"edged/internal/text/gowords"
 	"edged/node/devices"
 	"edged/node/health/sitereport"
 	"edged/node/health/timeline"
@@ -186,6 +188,8 @@ type clusterState struct {
 	Lock        *lock.Report        `json:"lock,omitempty"`
 	// TurnsAway is true if the headline is about a client that was refused.
 	TurnsAway bool `json:"turns_away,omitempty"`
+	// Refusal is a sentence about a client that is being refused, if the headline is about something else.
+	Refusal string `json:"refusal,omitempty"`
 	// Pages has the host and the port at which each node serves HTTP.
 	Pages map[record.NodeID]string `json:"pages,omitempty"`
 }
@@ -320,7 +324,10 @@ func (s *Server) fail(w http.ResponseWriter, topic string, err error) {
 
 // errorText returns the text of an error as the page shows it.
 func (s *Server) errorText(err error) string {
-	return s.cfg.Node.NameNodes(err.Error())
+	// The usual words of this error are for a new node, but a member that has restarted in an outage returns it too.
+	const behind = "the node has not caught up with a majority of its cluster; retry"
+	text := strings.ReplaceAll(err.Error(), record.ErrNotReady.Message, behind)
+	return s.cfg.Node.NameNodes(gowords.Replace(text))
 }
 
 // statusOf returns the status of an error. 503 means that nothing was written, 504 that it may have been.

@@ -11,6 +11,7 @@ import (
 
 	"edged/internal/network/sameorigin"
 	"edged/internal/system/openfiles"
+	"edged/internal/text/gowords"
 	"edged/node/security/pairing"
 	"edged/node/web"
 	"edged/record"
@@ -114,7 +115,7 @@ func (n *Node) readyz(w http.ResponseWriter, _ *http.Request) {
 		err = errWitness
 	}
 	if err != nil {
-		http.Error(w, n.nameNodes(err.Error()), http.StatusServiceUnavailable)
+		http.Error(w, n.nameNodes(gowords.Replace(err.Error())), http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ok")
