@@ -1,8 +1,6 @@
 package refusals
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"strings"
 )
@@ -56,8 +54,8 @@ func (s SignIn) Logged(text string) string {
 	return text
 }
 
-// Cause returns why the check of the password has failed with err.
-func (s SignIn) Cause(protocol Protocol, err error) Cause {
+// Cause returns why the check of the password has failed.
+func (s SignIn) Cause(protocol Protocol) Cause {
 	switch {
 	case s.Account == Unknown:
 		return s.causeOfUnknown()
@@ -69,8 +67,6 @@ func (s SignIn) Cause(protocol Protocol, err error) Cause {
 			"Set the password again with `edgectl user passwd`."}
 	case s.Secret == NoPassword:
 		return Cause{Password, "the password is missing", "Enter the user's password in the client."}
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded): // This password may be right.
-		return Cause{Kind: Password, Reason: "the sign-in has ended during the pause that follows wrong passwords"}
 	case s.Account == OfFile:
 		return Cause{Password, "the password is wrong",
 			"Correct the password in the client, or in the file of the setting mqtt-users."}

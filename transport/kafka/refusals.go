@@ -38,7 +38,7 @@ func (q *call) countFailedStep(err error) {
 	case errors.Is(err, record.ErrNotReady), errors.Is(err, record.ErrBusy):
 		// The password may be right, as after a sign-in that was broken off. So the client's line keeps its reason.
 	case errors.Is(err, login.ErrWrong):
-		q.countCause(q.conn.signing.given().Cause(refusals.Kafka, err))
+		q.countCause(q.conn.signing.given().Cause(refusals.Kafka))
 	default:
 		q.turnedAway(refusals.Password, "a SASL message is out of place, or names a second user")
 	}

@@ -83,3 +83,13 @@ func TestSentences_sayWhatAListenerDemands(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestQuery_findsOnlyTheWholeWordsOfAFact(t *testing.T) {
+	for search, want := range map[string]bool{
+		"no tls": true, "mqtt 3.1.1": true, "tls": false, "websocket": false, "mqtt 3.1": false, "1": false,
+	} {
+		if got := (Query{Search: search}).NamesFactOf(Client{Protocol: "3.1.1"}); got != want {
+			t.Errorf("%q: got %v", search, got)
+		}
+	}
+}
