@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -231,7 +232,7 @@ func (x *exchange) printChart(c *series.Chart, q series.Query) {
 		x.printf(`,%q:{`, title)
 		comma := ""
 		for _, s := range c.Series {
-			if !all && kinds[name(s)] == "" {
+			if !all && kinds[name(s)] == "" && !s.OnChange {
 				continue
 			}
 			var points [][]float64
@@ -252,6 +253,9 @@ func (x *exchange) printChart(c *series.Chart, q series.Query) {
 	}
 	if first, last, found := c.Extent(); found {
 		x.printf(`,"first_ms":%d,"last_ms":%d`, first, last)
+	}
+	if len(c.Series) > 0 && !slices.ContainsFunc(c.Series, func(s *series.Series) bool { return !s.OnChange }) {
+		x.printf(`,"on_change":true`)
 	}
 	if c.Shifted {
 		x.printf(`,"shifted":true`)

@@ -25,6 +25,10 @@ func Cut(name string) (sensor, short string) {
 	return "", name
 }
 
+// SendsOnlyChanges reports whether each value of a key holds until it changes, however long that takes. That is so on
+// the topic of a Shelly's notifications.
+func SendsOnlyChanges(key string) bool { return strings.HasSuffix(key, "/events/rpc") }
+
 // role is a set of what fields can say about their sender.
 type role uint16
 

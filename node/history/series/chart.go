@@ -3,6 +3,7 @@ package series
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"sort"
 	"strings"
@@ -65,6 +66,8 @@ type Series struct {
 	Key, Field string
 	// UseDoubt says why the Increase of some point may be wrong. It means something only if the field is a meter.
 	UseDoubt summary.Doubt
+	// OnChange means that the key has a value only when that value changes.
+	OnChange bool
 
 	figures []figures // figures has an element for each point of a finished chart.
 	id      seriesID
@@ -72,6 +75,8 @@ type Series struct {
 	pieces  map[pieceID]*summary.Stat // pieces has the same readings, or is nil.
 
 	readings []Reading // readings has some or all readings of the range (few.go).
+	// lastHeard is the time of the key's last reading in the range of a finished chart, of any field.
+	lastHeard int64
 }
 
 // newChart returns an empty chart. With hourly its points are whole hours.
@@ -128,9 +133,11 @@ func (c *Chart) merge(key, field []byte, slot int, stat summary.Stat) {
 		}
 		s = &Series{Key: string(key), Field: string(field), id: id, stats: make([]summary.Stat, len(c.starts)+1)}
 		s.pieces = map[pieceID]*summary.Stat{}
+		s.OnChange = fields.SendsOnlyChanges(s.Key)
 		c.keys[id.key()] = true
 		c.Series, c.byName[[2]string{s.Key, s.Field}] = append(c.Series, s), s
 	}
+	stat.OnChange = s.OnChange
 	s.stats[slot].Merge(stat)
 	c.addPiece(s, slot, stat)
 	if slot > 0 {
@@ -210,9 +217,10 @@ func (c *Chart) needsEarlier() bool {
 	for _, s := range c.Series {
 		known := c.knowsPrevious(s)
 		beginsLate := s.stats[1].Count == 0 || s.stats[1].FirstAt > c.From
-		mayHold := s.Kind() == State || c.horizon > c.From-summary.MaxHold
+		mayHold := s.holdsUntilNext() || c.horizon > c.From-summary.MaxHold
 		lacksFirstValue := !known && beginsLate && mayHold
-		if lacksFirstValue || c.useNeedsEarlier(s) {
+		mayLackFields := s.OnChange && c.horizon > c.From-changeLookBack
+		if lacksFirstValue || mayLackFields || c.useNeedsEarlier(s) {
 			return true
 		}
 		empty = empty && !known && s.total().Count == 0
@@ -241,15 +249,17 @@ func (c *Chart) useNeedsEarlier(s *Series) bool {
 func (c *Chart) finish() {
 	var kept []*Series
 	sensors, several := map[string]string{}, map[string]bool{}
+	lastHeard := map[string]int64{}
 	for _, s := range c.Series {
 		s.putInOrder()
-		if c.knowsPrevious(s) && s.stats[0].State && s.stats[1].Count == 0 && s.Kind() == State {
-			s.stats[1] = summary.Reading(c.From, s.stats[0].Last, true)
-			s.stats[1].Count = 0
-		}
-		if s.total().Count == 0 && !s.stats[1].State {
+		lastHeard[s.Key] = max(lastHeard[s.Key], s.total().LastAt)
+	}
+	for _, s := range c.Series {
+		c.carryIn(s)
+		if s.total().Count == 0 && !s.stats[1].HoldsUntilNext() {
 			continue
 		}
+		s.lastHeard = lastHeard[s.Key]
 		c.setFigures(s)
 		sensor, _ := fields.Cut(s.Field)
 		if other, ok := sensors[s.Key]; ok && other != sensor {
@@ -271,6 +281,21 @@ func (c *Chart) finish() {
 	c.Series, c.Truncated = kept, c.Truncated || c.crowded
 }
 
+// carryIn gives a first point without readings the value that holds from before the range. No value holds into a range
+// that has not begun.
+func (c *Chart) carryIn(s *Series) {
+	before := s.stats[0]
+	holds := c.knowsPrevious(s) && before.HoldsUntilNext() && s.holdsUntilNext()
+	if !holds || s.stats[1].Count > 0 || c.From >= c.now {
+		return
+	}
+	s.stats[1] = summary.Reading(c.From, before.Last, before.State)
+	s.stats[1].OnChange = s.OnChange
+	s.stats[1].Count = 0
+}
+
+func (s *Series) holdsUntilNext() bool { return s.OnChange || s.Kind() == State }
+
 // Bytes returns the memory of the points. Their pieces have a bound of their own, and their figures add an eighth.
 func (c *Chart) Bytes() int64 {
 	return int64(len(c.Series)) * int64(len(c.starts)) * pointBytes
@@ -282,6 +307,11 @@ func (s *Series) total() (all summary.Stat) {
 	}
 	return all
 }
+
+// noMeter matches the names of values that may rise for days and count no use: a measurement, a clock, or the use of a
+// period that is over. The end of a name decides, so ENERGY.Power.0 and total_act_power are no meters.
+var noMeter = regexp.MustCompile(`(power|voltage|current|temperature|humidity|pressure|yesterday|period|by_minute|` +
+	`uptime|uptimesec|timestamp|unixtime|(^|[./_])(ts|temp)|(^|[./])time)(_(k?w|v|a|c|f|m?s|sec))?([./]?\d+)?(/state)?$`)
 
 // Kind returns the kind that the readings show. A meter hardly ever falls. Unless the field's name suggests a meter,
 // the readings have to show that for most of a day, because a temperature also rises for hours.
@@ -296,7 +326,7 @@ func (s *Series) Kind() Kind {
 	switch {
 	case all.State, all.Count == 0 && s.stats[0].State:
 		return State
-	case all.First < 0 || all.Rises < 2:
+	case all.First < 0, all.Rises < 2, noMeter.MatchString(name):
 		return ""
 	case named && all.Falls <= all.Rises/4, all.Rises >= 6 && all.Falls <= all.Rises/20 && all.LastAt-all.FirstAt >= 18*hour:
 		return Meter

@@ -11,6 +11,8 @@ const (
 	// meterLookBack is how long before the range a chart looks for a meter's previous reading, for its usual rise, and
 	// for the fall that explains a surge.
 	meterLookBack = 32 * day
+	// changeLookBack is how long before the range a chart looks for values that have not changed since.
+	changeLookBack = 32 * day
 	// enoughRises show the usual rise of a meter. Fewer rises may mostly be the steps in which a gateway comes back.
 	enoughRises = 100
 )
@@ -61,7 +63,8 @@ func (c *Chart) usageOf(s *Series) usage {
 	return u
 }
 
-// setFigures gives a series the figures of its points, once the chart has all readings.
+// setFigures gives a series the figures of its points, once the chart has all readings. The mean of a point that is not
+// over ends at the last reading of the key, so that only a reading changes that mean.
 func (c *Chart) setFigures(s *Series) {
 	u := c.usageOf(s)
 	s.UseDoubt = u.doubt
@@ -73,10 +76,14 @@ func (c *Chart) setFigures(s *Series) {
 	for i, start := range c.starts {
 		switch stat := &s.stats[i+1]; {
 		case stat.Count > 0:
-			mean := stat.MeanWithin(start, min(c.endOf(i), c.now), before)
+			end := c.endOf(i)
+			if end > c.now {
+				end = min(end, s.lastHeard)
+			}
+			mean := stat.MeanWithin(start, end, before)
 			s.figures[i] = figures{mean: mean, use: u.amounts[i+1], hasMean: true}
 			before = stat
-		case (start < c.now || stat.State) && before.HoldsAt(start):
+		case start < c.now && before.HoldsAt(start):
 			s.figures[i] = figures{mean: before.Last, hasMean: true}
 		}
 	}
@@ -94,8 +101,8 @@ func (c *Chart) endOf(point int) int64 {
 func (c *Chart) Starts() []int64 { return c.starts }
 
 // Point returns a point of a finished chart. Increase counts from the previous reading. Mean is over the whole time of
-// the point, up to the present. A point without readings has only a Mean, and only while an earlier value holds; else
-// ok is false.
+// the point; see setFigures. A point without readings has only a Mean, and only while an earlier value holds; else ok
+// is false.
 func (s *Series) Point(i int) (p summary.Stat, ok bool) {
 	p = s.stats[i+1]
 	p.Mean = s.figures[i].mean
@@ -104,21 +111,24 @@ func (s *Series) Point(i int) (p summary.Stat, ok bool) {
 }
 
 // End returns the time after which no point of the series is to begin. A number ends with its last reading in the range,
-// because the sensor may be dead. A state goes on.
+// because the sensor may be dead. A number that is sent on change ends with its key's last reading. A state goes on.
 func (s *Series) End() int64 {
-	if s.Kind() == State {
+	switch {
+	case s.Kind() == State:
 		return maxTime
+	case s.OnChange:
+		return s.lastHeard
 	}
 	return s.total().LastAt
 }
 
-// Points yields the points of a series that have readings, with their starts. A state begins with its last value before
-// the range, as a point with Count 0.
+// Points yields the points of a series that have readings, with their starts. A value that holds until its next
+// reading begins with its last reading before the range, as a point with Count 0.
 func (c *Chart) Points(s *Series) iter.Seq2[int64, summary.Stat] {
 	return func(yield func(int64, summary.Stat) bool) {
 		for i, start := range c.starts {
 			p, _ := s.Point(i)
-			isPoint := p.Count > 0 || p.State
+			isPoint := p.Count > 0 || p.HoldsUntilNext()
 			if isPoint && !yield(start, p) {
 				return
 			}

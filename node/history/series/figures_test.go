@@ -367,7 +367,11 @@ func TestChart_aMeanIsOverTime(t *testing.T) {
 		q := Query{From: origin + 5*hour, To: origin + now + day, Points: 1 + random.IntN(400), now: origin + now}
 		for source, c := range chartsOf(t, random, q, samples) {
 			for start, p := range c.Points(c.Series[0]) {
-				want := meanOf(samples, start-origin, min(start-origin+c.Step, c.To-origin, now))
+				end := min(start+c.Step, c.To) - origin
+				if end > now {
+					end = samples[len(samples)-1].at
+				}
+				want := meanOf(samples, start-origin, end)
 				if math.Abs(p.Mean-want) > 0.02 {
 					t.Fatalf("seed %d, %s: the mean at %d is %v, want %v", seed, source, start, p.Mean, want)
 				}

@@ -2,8 +2,7 @@ package summary
 
 import "math"
 
-// MaxHold is how long a number holds without a further reading, in ms. The rest of a longer gap is in no mean. A state
-// holds until its next reading.
+// MaxHold is how long a number holds without a further reading, in ms. The rest of a longer gap is in no mean.
 const MaxHold = 24 * Hour
 
 // cover is the time that the mean of a Stat stands for.
@@ -31,10 +30,13 @@ func (w *weighted) add(v float64, ms int64) {
 	w.mean = clamp(w.mean*(1-share)+v*share, min(w.mean, v), max(w.mean, v))
 }
 
+// HoldsUntilNext reports whether a value holds until the next reading, and not only for MaxHold.
+func (s *Stat) HoldsUntilNext() bool { return s.State || s.OnChange }
+
 // holds returns for how long the last value holds within the times [from, to).
 func (s *Stat) holds(from, to int64) int64 {
 	end := int64(math.MaxInt64)
-	if !s.State {
+	if !s.HoldsUntilNext() {
 		end = s.LastAt + MaxHold
 	}
 	return min(to, end) - max(from, s.cover.to)

@@ -17,6 +17,8 @@ type Stat struct {
 	Count int64
 	// State is set if all readings are booleans or state words.
 	State bool
+	// OnChange is set if the sender reports the value only when it changes. Summaries do not store the flag.
+	OnChange bool
 }
 
 // Reading returns the Stat of one reading.
@@ -50,6 +52,7 @@ func (s *Stat) Merge(other Stat) {
 	s.FirstAt = a.FirstAt
 	s.LastAt = max(a.LastAt, b.LastAt)
 	s.State = a.State && b.State
+	s.OnChange = a.OnChange && b.OnChange
 
 	// The mean moves by b's share of the readings, because a sum of all readings could overflow.
 	share := float64(b.Count) / float64(s.Count)

@@ -88,6 +88,9 @@ func (l *Line) addReadings(chart *series.Chart, s *series.Series) {
 	q := l.query
 	showsChanges := q.aggregator == "last" && !q.whole && l.isState
 	for start, p := range chart.Points(s) {
+		if p.Count == 0 && !l.isState { // A number that holds from before the range is no reading.
+			continue
+		}
 		at := start / q.unit()
 		if showsChanges && p.Least != p.Most {
 			// A door that has opened and closed again would not show. So the interval begins with the state that did
