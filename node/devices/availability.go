@@ -28,7 +28,7 @@ func (t *table) roleOf(known *stream, key string, value []byte) role {
 		return is
 	}
 	if known == nil {
-		if is := roleOfKey(key); is == announcing || (is == ignored && !t.isAnnouncedValue(key)) {
+		if is := roleOfKey(t.catalog.keyAtSite(key)); is == announcing || (is == ignored && !t.isAnnouncedValue(key)) {
 			return is
 		}
 	}

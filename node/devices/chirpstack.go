@@ -43,11 +43,17 @@ func (g *group) lastSignOfLife() (seen int64) {
 
 // noteSentName takes the name of a sensor from the newest message of a stream.
 func (t *table) noteSentName(s *stream) {
-	if uplinkOf(s.Key) == "" {
+	var nameFields []string
+	switch {
+	case uplinkOf(s.Key) != "":
+		nameFields = []string{"deviceName", "deviceInfo.deviceName"}
+	case s.isOfZigbeeSensor():
+		nameFields = []string{zigbeeMember + "." + s.Sensor + ".Name"}
+	default:
 		return
 	}
 	t.split.Split(s.Value, func(f fields.Field) {
-		isName := string(f.Short) == "deviceName" || string(f.Short) == "deviceInfo.deviceName"
+		isName := slices.Contains(nameFields, string(f.Short))
 		if name := string(f.Text); isName && name != s.sentName && checkText("name", name) == nil {
 			s.sentName = name
 			t.reshape()

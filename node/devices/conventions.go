@@ -60,7 +60,7 @@ func isTasmotaLeaf(leaf string) bool {
 }
 
 // isNotification reports whether a key is the topic on which a Shelly sends what has changed.
-func isNotification(key string) bool { return strings.HasSuffix(key, "/events/rpc") }
+func isNotification(key string) bool { return fields.SendsOnlyChanges(key) }
 
 // isTasmotaAnswer reports whether a key has Tasmota's answers to commands, which repeat its values or show settings.
 func isTasmotaAnswer(key string) bool {
@@ -100,9 +100,38 @@ var tasmotaUnits = map[string]string{
 	"Total": "kWh", "Today": "kWh", "Yesterday": "kWh", "Period": "Wh",
 }
 
-// unitByConvention returns the unit of a field such as ENERGY.Power or ENERGY.Power.0 in Tasmota's SENSOR, or "".
+// shellyUnits has the units of the fields of a Shelly's components, from the second generation on.
+var shellyUnits = map[string]string{
+	"apower": "W", "aenergy.total": "Wh", "ret_aenergy.total": "Wh", "voltage": "V", "current": "A", "freq": "Hz",
+	"act_power": "W", "total_act_power": "W", "total_act_energy": "Wh", "total_act": "Wh", "temperature.tC": "°C",
+}
+
+// firstShellyUnits has the units of the topics below a channel of a Shelly's first generation, such as relay/0/power.
+var firstShellyUnits = map[string]string{
+	"power": "W", "energy": "Wmin", "returned_energy": "Wmin", "total": "Wh", "total_returned": "Wh",
+	"voltage": "V", "current": "A",
+}
+
+// belowFirstShelly returns the levels of a key below shellies/NAME, or nil.
+func belowFirstShelly(key string) []string {
+	levels := strings.Split(key, "/")
+	at := slices.Index(levels, "shellies")
+	if at < 0 || at+2 >= len(levels) {
+		return nil
+	}
+	return levels[at+2:]
+}
+
+// unitByConvention returns the unit that the firmware of Tasmota or of a Shelly fixes for a field, or "".
 func unitByConvention(key, field string) string {
+	const channelLevels = 3 // as in relay/0/power
 	_, leaf := cutLeaf(key)
+	if _, quantity, isOfShelly := strings.Cut(shellyPath(key, field), "."); isOfShelly {
+		return shellyUnits[quantity]
+	}
+	if field == plainField && len(belowFirstShelly(key)) == channelLevels {
+		return firstShellyUnits[leaf]
+	}
 	below, isEnergy := strings.CutPrefix(field, "ENERGY.")
 	if leaf != "SENSOR" || !isEnergy {
 		return ""
@@ -196,14 +225,30 @@ func isRadio(key string) bool {
 
 // owner returns the id of the device that sends on a stream's key. guessed means that the streams of this id may have
 // several senders. hasPresence holds the ids that have an availability topic.
-func owner(s *stream, hasPresence map[string]bool) (id string, guessed bool) {
-	levels := strings.Split(s.Key, "/")
-	parent, leaf := cutLeaf(s.Key)
+//
+// site is the site-topic above the key, or "". The conventions apply to the key as its site knows it, so that a hub
+// forms the same devices as the site.
+func owner(s *stream, site string, hasPresence map[string]bool) (id string, guessed bool) {
+	prefix := ""
+	if site != "" {
+		prefix = site + "/"
+	}
+	key := strings.TrimPrefix(s.Key, prefix)
+	if levels := strings.Split(key, "/"); site != "" && len(levels) >= 3 && isTasmota(levels[0]) {
+		prefix += "tele/" // The id is that of the level with the will, as it is below a topic that is no site.
+	}
+	id, guessed = ownerOfKey(key, s.Role, func(id string) bool { return hasPresence[prefix+id] })
+	return prefix + id, guessed
+}
+
+func ownerOfKey(key string, is role, hasPresence func(id string) bool) (id string, guessed bool) {
+	levels := strings.Split(key, "/")
+	parent, leaf := cutLeaf(key)
 	n := len(levels)
 	isShellyStatus := n >= 3 && levels[n-2] == "status" && strings.Contains(leaf, ":")
 	switch {
 	case parent == "":
-		return s.Key, false
+		return key, false
 	case n >= 3 && isTasmota(levels[0]):
 		return strings.Join(levels[1:n-1], "/"), false
 	case n >= 3 && isTasmota(levels[n-2]):
@@ -215,23 +260,23 @@ func owner(s *stream, hasPresence map[string]bool) (id string, guessed bool) {
 	case strings.HasPrefix(levels[0], "shelly") && strings.Contains(levels[0], "-"):
 		return levels[0], false
 	case n >= 4 && leaf == "state" && isComponent(levels[n-3]) && levels[0] != "homeassistant": // ESPHome
-		return strings.Join(levels[:n-3], "/"), !hasPresence[strings.Join(levels[:n-3], "/")]
+		return strings.Join(levels[:n-3], "/"), !hasPresence(strings.Join(levels[:n-3], "/"))
 	case n >= 3 && (isShellyStatus || leaf == "rpc"): // Shelly's second generation
 		return strings.Join(levels[:n-2], "/"), false
-	case s.Role != reading && (isPresence(leaf) || isStatus(leaf)), isRadio(s.Key) && strings.Contains(parent, "/devices/"):
+	case is != reading && (isPresence(leaf) || isStatus(leaf)), isRadio(key) && strings.Contains(parent, "/devices/"):
 		return parent, false
-	case s.Role != reading, hasPresence[s.Key], strings.HasPrefix(s.Key, "zigbee") && !hasPresence[parent]:
-		return s.Key, false
+	case is != reading, hasPresence(key), strings.HasPrefix(key, "zigbee") && !hasPresence(parent):
+		return key, false
 	}
 	for above := parent; above != "" && !isSite(above) && !isRadio(above); above, _ = cutLeaf(above) {
-		if hasPresence[above] {
+		if hasPresence(above) {
 			return above, true
 		}
 	}
 	if n >= 3 && (isQuantity(leaf) || isStatus(leaf)) {
 		return parent, true
 	}
-	return s.Key, false
+	return key, false
 }
 
 // gatewayOf returns the id that the gateway of a device has, if there is one.

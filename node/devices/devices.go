@@ -50,6 +50,8 @@ type Device struct {
 
 	// Site means that the device is another edged, which reports its health. Dead then means that the site is unwell.
 	Site bool `json:"site,omitempty"`
+	// AtSite is the name of the site below whose topic the device sends. It is empty on a node that is no hub.
+	AtSite string `json:"at_site,omitempty"`
 	// KeyTopics has the log topic of each key whose newest message is not in Topic.
 	KeyTopics map[string]string `json:"key_topics,omitempty"`
 	// MoreValues counts the values that Values has no room for.
@@ -95,6 +97,14 @@ func (d Device) Alarm() string {
 		return "unwell"
 	}
 	return "dead"
+}
+
+// siteAfterName returns the words that add the site to a device's name, or "" if the name has the site as a level.
+func (d Device) siteAfterName() string {
+	if d.AtSite == "" || strings.Contains("/"+d.Name, "/"+d.AtSite+"/") {
+		return ""
+	}
+	return " at " + d.AtSite
 }
 
 // SitesAndOthers splits a list of devices. Each part has its own room wherever only some devices are named.
@@ -184,11 +194,11 @@ func Headline(dead []Device, well bool, sentence string, more []string) (string,
 func sentenceFor(dead []Device) string {
 	first := dead[0]
 	if len(dead) == 1 {
-		return fmt.Sprintf("1 %s is %s: %s.", first.Kind(), first.Alarm(), first.Name)
+		return fmt.Sprintf("1 %s is %s: %s.", first.Kind(), first.Alarm(), first.Name+first.siteAfterName())
 	}
 	var names []string
 	for _, d := range dead {
-		names = append(names, d.Name)
+		names = append(names, d.Name+d.siteAfterName())
 	}
 	names = brief.Capped(names, maxNamed)
 	return fmt.Sprintf("%d %ss are %s: %s.", len(dead), first.Kind(), first.Alarm(), strings.Join(names, ", "))

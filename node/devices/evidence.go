@@ -43,6 +43,9 @@ func (t *table) weigh(g *group) {
 	}
 	t.weighSitesVerdict(g)
 	g.Watched = len(g.evidence) > 0
+	if g.mayBeAsleep && !g.Watched {
+		g.whyLate += "; " + firstAbsenceRule
+	}
 	g.Watch = cmp.Or(strings.Join(g.evidence, "; "), g.doubt, "not watched: it sends only on change")
 	g.SuggestedMs = g.suggestion()
 }
@@ -249,6 +252,9 @@ func (g *group) patient(l *timeline, deadline int64) int64 {
 	return max(deadline, l.Newest+2*silence)
 }
 
+// firstAbsenceRule tells the owner why a new device that says "offline" is only late.
+const firstAbsenceRule = "a first absence on its first day may be a sleep, and raises no alarm"
+
 func whyOffline(key string) string { return key + " says that it is offline" }
 
 func (t *table) weighPresence(g *group) {
@@ -271,15 +277,21 @@ func (t *table) weighPresence(g *group) {
 		}
 		return
 	}
-	g.evidence = slices.Insert(g.evidence, 0, "says when it is offline")
+	if isOffline {
+		g.saysOffline = true
+		t.weighWill(g, why)
+	}
+	isFirstDay := s.changedAt()-s.First < day
 	if !isOffline {
+		isFirstDay = !t.hasReached(g, s.First+day)
+	}
+	if len(s.Absences) == 0 && isFirstDay {
+		g.doubt = "not watched yet: " + firstAbsenceRule
+		g.mayBeAsleep = isOffline
 		return
 	}
-	g.saysOffline = true
-	t.weighWill(g, why)
-	if len(s.Absences) == 0 && s.changedAt()-s.First < day { // The device may be in its first sleep.
-		g.evidence = g.evidence[1:]
-		g.doubt = "not watched yet: it has not come back from its first absence"
+	g.evidence = slices.Insert(g.evidence, 0, "says when it is offline")
+	if !isOffline {
 		return
 	}
 	// If the network seems to have been down, its devices get time to return before they raise an alarm.

@@ -237,7 +237,8 @@ func TestDevice_saysHowItIsWatched(t *testing.T) {
 	}
 	for want, s := range map[string]*site{
 		"due within 30 min, learned from 7 days":          old(),
-		"says when it is offline":                         young().send("a/availability=online"),
+		"says when it is offline":                         young().settle("a/availability=online"),
+		"not watched yet: a first absence":                young().send("a/availability=online"),
 		"not watched yet: its rhythm has held for 59":     young(),
 		"not watched yet: it has sent too few":            newSite().send("a=1"),
 		"not watched: it sends only on change":            lamp,

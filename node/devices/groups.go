@@ -63,6 +63,10 @@ func (t *table) groupsOf(byID map[string]*bundle, m marks) map[string]*group {
 		}
 		g.PartIDs = t.chosenParts(g, byID)
 		g.Choices = g.mergedChoices(t.choicesOf)
+		if health := t.siteAbove(g); health != nil {
+			g.AtSite = siteName(health)
+			g.Name = cmp.Or(t.nameAtSite(g, health), g.Name)
+		}
 		g.Name = cmp.Or(g.Choices.Name, g.Name, g.sentName(), nameOfID(id))
 		g.Room = cmp.Or(g.Choices.Room, g.Room)
 		t.connect(g)
@@ -127,7 +131,7 @@ func (g *group) add(m *placement) {
 		}
 	}
 	if m.isSensor {
-		g.Name = cmp.Or(g.Name, m.Sensor)
+		g.Name = cmp.Or(g.Name, m.sentName, m.Sensor)
 	}
 	if m.isOfSite && m.Site != nil {
 		g.health = m

@@ -29,6 +29,8 @@ type verdict struct {
 	whyLate     string
 	// saysOffline means that the availability topic is evidence of a death now.
 	saysOffline bool
+	// mayBeAsleep means that the device is in a first absence that has begun on its first day.
+	mayBeAsleep bool
 	// offlineAt is from when the device is shown as offline; see Device.Offline.
 	offlineAt  int64
 	whyOffline string

@@ -29,10 +29,13 @@ type mark struct {
 	NamedAt int64 `json:",omitempty"`
 }
 
-// isOutdated reports whether the owner has changed a dead device since its mark was set, or a site its trouble, or
-// whether further devices have died within a silence.
+// isOutdated reports whether the owner has changed a dead device since its mark was set, or a site its trouble or its
+// name for the device, or whether further devices have died within a silence.
 func (k mark) isOutdated(d Device) bool {
 	if d.Site && d.Why != k.Device.Why {
+		return true
+	}
+	if d.AtSite != k.Device.AtSite || (d.AtSite != "" && d.Name != k.Device.Name) {
 		return true
 	}
 	if isSilence(d.ID) && len(d.Keys) > len(k.Device.Keys) {
@@ -158,7 +161,7 @@ func (t *table) report(m marks) []event {
 			next.Disclosure = t.disclose(g, disclosure{})
 			next.Reported = slices.Clone(t.Next)
 			next.NamedAt = g.namedAt
-			text = fmt.Sprintf("%s %q is %s: %s", g.Kind(), g.Name, g.Alarm(), g.Why)
+			text = fmt.Sprintf("%s %q%s is %s: %s", g.Kind(), g.Name, g.siteAfterName(), g.Alarm(), g.Why)
 		}
 		switch isMarked := m.set(id, next, t.completeAt); {
 		case isMarked && g.Site:
@@ -173,13 +176,17 @@ func (t *table) report(m marks) []event {
 
 // returnText returns the event for a device whose alarm ends. was is the device's mark.
 func (t *table) returnText(g *group, was mark) string {
+	name := g.Name
+	if g.AtSite != "" { // A site names a device only while the device is dead.
+		name = was.Device.Name
+	}
 	switch {
 	case isSilence(g.ID), g.reportedSince(was.Reported, was.Device.LastSeen):
-		return fmt.Sprintf("%s %q is back", g.Kind(), g.Name)
+		return fmt.Sprintf("%s %q is back", g.Kind(), name)
 	case t.isRevokedBySite(g, was):
-		return fmt.Sprintf("%s %q is no longer reported as dead by its site", g.Kind(), g.Name)
+		return fmt.Sprintf("%s %q is no longer reported as dead by its site", g.Kind(), name)
 	}
-	return fmt.Sprintf("%s %q no longer counts as %s, by its owner's choice", g.Kind(), g.Name, g.Alarm())
+	return fmt.Sprintf("%s %q no longer counts as %s, by its owner's choice", g.Kind(), name, g.Alarm())
 }
 
 // firstEvents returns at most maxEvents events, of which the last counts the others.

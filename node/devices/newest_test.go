@@ -68,7 +68,7 @@ func valueIn(d Device, field string) Value {
 
 func TestTile_showsWhatRealDevicesSendAlsoAfterARestart(t *testing.T) {
 	for want, messages := range map[string][]string{
-		shellyPlug + ": switch:0.output=on switch:0.apower=1850.5 switch:0.aenergy.total=152669.987": {
+		shellyPlug + ": switch:0.output=on switch:0.apower=1850.5 W switch:0.aenergy.total=152669.987 Wh": {
 			notification(shellyPlug, `"input:0":{"id":0,"state":false}`),
 			notification(shellyPlug, `"switch:0":{"id":0,"output":true,"source":"button"}`),
 			notification(shellyPlug, `"switch:0":{"id":0,"apower":1850.5,"current":7.9,"temperature":{"tC":41}}`),
@@ -79,13 +79,20 @@ func TestTile_showsWhatRealDevicesSendAlsoAfterARestart(t *testing.T) {
 			notification("shellyhtg3-1", `"humidity:0":{"id":0,"rh":48},"temperature:0":{"id":0,"tC":21.4,"tF":70.5}`),
 			notification("shellyhtg3-1", `"events":[{"component":"sys","event":"sleep","ts":1757059830.1}]`),
 		},
-		"shellypro3em-1: em:0.total_act_power=103.6 temperature:0.tC=40 emdata:0.total_act=5000": {
+		"shellypro3em-1: em:0.total_act_power=103.6 W temperature:0.tC=40 emdata:0.total_act=5000 Wh": {
 			notification("shellypro3em-1", `"em:0":{"id":0,"a_act_power":3.9,"a_aprt_power":31.0,"b_act_power":45.4,`+
 				`"n_current":null,"total_act_power":103.610,"total_aprt_power":258.799,"total_current":1.094}`),
 			notification("shellypro3em-1", `"emdata:0":{"id":0,"a_total_act_energy":1666,"total_act":5000}`),
 			notification("shellypro3em-1", `"temperature:0":{"id":0,"tC":40,"tF":104}`),
 		},
-		"two: relay=on relay.1=off power.0=12 power.1=0": {
+		"plug: relay=on power=12 W energy=23570 Wmin": {
+			"shellies/plug/relay/0=on", "shellies/plug/relay/0/power=12", "shellies/plug/relay/0/energy=23570",
+			"shellies/plug/temperature=31.2", "shellies/plug/temperature_f=88.2",
+		},
+		"ht: temperature=21":  {"shellies/ht/sensor/temperature=21", "shellies/ht/sensor/error=0"},
+		"tank: level=missing": {`tank={"level":5}`, `tank={"level":null}`},
+		"cellar: gas=1240.99": {`cellar={"gas":1240.99}`},
+		"two: relay.0=on relay.1=off power.0=12 W power.1=0 W": {
 			"shellies/two/relay/0=on", "shellies/two/relay/1=off",
 			"shellies/two/relay/0/power=12", "shellies/two/relay/1/power=0",
 		},
@@ -94,7 +101,8 @@ func TestTile_showsWhatRealDevicesSendAlsoAfterARestart(t *testing.T) {
 				`"Power_curr":12}}`,
 			`tele/meter/SENSOR={"Time":"2027-01-04T18:28:20","SML":{"Power_curr":-27}}`,
 		},
-		"hub: ZbReceived.0x662E.Contact=0 ZbReceived.0xB2A2.Temperature=28.1 ZbReceived.0xB2A2.Humidity=44.5": {
+		"0x662E: ZbReceived.0x662E.Contact=0; " +
+			"0xB2A2: ZbReceived.0xB2A2.Temperature=28.1 ZbReceived.0xB2A2.Humidity=44.5": {
 			zigbeeReport("0xB2A2", `"Temperature":28.1`), zigbeeReport("0x662E", `"Contact":0`),
 			zigbeeReport("0xB2A2", `"Humidity":44.5`),
 		},
@@ -151,7 +159,7 @@ func TestRelay_hasTheNewestStateThatItsReaderMayRead(t *testing.T) {
 }
 
 func TestValue_hasItsOwnAgeAndItsAbsenceMakesNoSenderOfChangesLate(t *testing.T) {
-	hall, cellar := zigbeeReport("0xB2A2", `"Temperature":21`), zigbeeReport("0x6DBE", `"Humidity":60`)
+	const hall, cellar = `tele/hub/SENSOR={"Hall":{"Temperature":21}}`, `tele/hub/SENSOR={"Cellar":{"Humidity":60}}`
 	s := newSite().send(hall, cellar).run(hour, hall).run(hour, cellar)
 	d := s.restarted(t).listed(readsAll, "hub")
 	if v := valueIn(d, "Temperature"); v.LastSeen != s.now-hour || v.Old || d.Late {

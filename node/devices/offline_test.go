@@ -16,7 +16,7 @@ func TestWill_outranksAGuessedOutage(t *testing.T) {
 	s.now += 195 * second
 	s.send("home/hall/temperature=21")
 	for range 2 {
-		if d := s.device("freezer"); !d.Late || !d.Old || d.Why != whyOffline("freezer/status") {
+		if d := s.device("freezer"); !d.Late || !d.Old || d.Why != whyOffline("freezer/status")+"; "+firstAbsenceRule {
 			t.Errorf("the freezer is %+v", d)
 		}
 		s.now += 4 * minute

@@ -64,6 +64,7 @@ const (
 var (
 	switchKind = kindOf("switch")
 	powerKind  = kindOf("power")
+	meterKind  = kindOf("energy")
 )
 
 const (
@@ -130,7 +131,9 @@ func isRelay(name string) bool {
 // of Tasmota other than a relay, a Shelly's input, or the temperature inside a Shelly's switch.
 func isSideValue(key, name string) bool {
 	isAnswer := isTasmotaAnswer(key) && tasmotaRelay(key, name) == ""
-	return isAnswer || strings.Contains(key+name, "input:") || strings.Contains(name, "temperature.tC")
+	below := belowFirstShelly(key) // A sensor's temperature lies a level deeper.
+	isInside := strings.Contains(name, "temperature.tC") || (len(below) == 1 && stem(below[0]) == "temperature")
+	return isAnswer || isInside || strings.Contains(key+name, "input:")
 }
 
 // rankByName ranks a value that no discovery message describes.

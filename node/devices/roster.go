@@ -190,6 +190,7 @@ func (t *table) reweigh(g *group) {
 	}
 	g.Name = was.Name
 	g.Room = was.Room
+	g.AtSite = was.AtSite
 	g.Choices = was.Choices
 	g.FormerIDs = was.FormerIDs
 	g.PartIDs = was.PartIDs

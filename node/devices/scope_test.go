@@ -107,7 +107,7 @@ func TestForget_dropsTheKeptFields(t *testing.T) {
 func TestCopies_showOnceWithTheNewestValueAndTheLongestHistory(t *testing.T) {
 	s := newSite().send(shellyPlug+`/status/switch:0={"id":0,"output":true,"apower":80}`,
 		notification(shellyPlug, `"switch:0":{"id":0,"output":false,"apower":0}`))
-	if got, want := s.cards(), shellyPlug+": output=off apower=0"; got != want {
+	if got, want := s.cards(), shellyPlug+": output=off apower=0 W"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	s = newSite().run(hour, `tele/pc/STATE={"POWER":"OFF"}`).send("stat/pc/POWER=ON", `stat/pc/RESULT={"POWER":"ON"}`)

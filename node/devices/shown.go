@@ -14,6 +14,8 @@ import (
 
 const (
 	meterDecimals = 3
+	// A number from leastUnnamedMeter on may be the reading of a meter, whatever its name.
+	leastUnnamedMeter = 1000
 	// A number below 1 keeps smallDigits significant digits. Beyond maxDecimals or maxPlain it gets an exponent.
 	smallDigits = 3
 	maxDecimals = 9
@@ -106,10 +108,13 @@ func (v *Value) rounded(number float64) string {
 		decimals = 2
 	}
 	isNamedAsMeter := slices.ContainsFunc(nameWords, isMeterWord) && kindOfName(v.Name) != powerKind
-	if strings.HasPrefix(v.StateClass, "total") || isMeterWord(v.Unit) || isNamedAsMeter {
+	_, fraction, _ := strings.Cut(v.Text, ".")
+	kind := kindOfName(v.Name)
+	mayCount := kind == meterKind || kind == len(kinds)
+	looksLikeMeter := mayCount && size >= leastUnnamedMeter && len(fraction) <= meterDecimals
+	if strings.HasPrefix(v.StateClass, "total") || isMeterWord(v.Unit) || isNamedAsMeter || looksLikeMeter {
 		decimals = max(decimals, meterDecimals)
 	}
-	_, fraction, _ := strings.Cut(v.Text, ".")
 	switch {
 	case len(fraction) <= decimals && !strings.ContainsAny(v.Text, "eE"):
 		return v.Text

@@ -86,11 +86,25 @@ func (t *table) onlySensorOf(key string) (only *stream) {
 // that: it may come from a backlog, or lack the value that the site expects.
 func (t *table) isDeadAtSite(g *group) bool {
 	health := t.siteAbove(g)
-	if health == nil {
-		return false
+	return health != nil && t.placeAmongDead(g, health) >= 0
+}
+
+// nameAtSite returns the name that a site's health gives one of its dead devices, or "". The names and the topics of a
+// health are in the same order, unless a topic is left out.
+func (t *table) nameAtSite(g *group, health *stream) string {
+	h := health.Site.newest
+	at := t.placeAmongDead(g, health)
+	isNamed := at >= 0 && at < len(h.Dead) && len(h.DeadTopics) == h.DeadDevices
+	if !isNamed || checkText("name", h.Dead[at]) != nil {
+		return ""
 	}
+	return h.Dead[at]
+}
+
+// placeAmongDead returns the index of a device among the dead topics of its site's health, or -1.
+func (t *table) placeAmongDead(g *group, health *stream) int {
 	prefix := siteTopicOf(health) + "/"
-	return slices.ContainsFunc(health.Site.newest.DeadTopics, func(named string) bool {
+	return slices.IndexFunc(health.Site.newest.DeadTopics, func(named string) bool {
 		topic, _, _ := strings.Cut(named, sitehealth.SensorMark)
 		return slices.Contains(g.Keys, prefix+topic) && slices.Contains(g.streams, t.streamNamed(health, named))
 	})

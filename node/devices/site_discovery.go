@@ -1,6 +1,10 @@
 package devices
 
-import "edged/node/mqtt/discovery"
+import (
+	"strings"
+
+	"edged/node/mqtt/discovery"
+)
 
 // A site's discovery messages name its topics as the site knows them. At the hub, the message and the topics lie below
 // the site-topic. For example, from/shop7/homeassistant/sensor/freezer/config names freezer/t, and so describes
@@ -29,6 +33,14 @@ func (c *catalog) siteOf(topic string) (site string) {
 		}
 	}
 	return site
+}
+
+// keyAtSite returns a key without the site-topic above it.
+func (c *catalog) keyAtSite(key string) string {
+	if site := c.siteOf(key); site != "" {
+		return strings.TrimPrefix(key, site+"/")
+	}
+	return key
 }
 
 // parseFrom reads a discovery message. site is "" for a message of no site, and reach is the header of that name.

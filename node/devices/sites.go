@@ -95,6 +95,9 @@ func (t *table) noteHealth(s *stream, value []byte, seen int64) {
 	case s.Site.FailingSince == 0: // A failure that follows an absence continues that trouble.
 		s.Site.FailingSince = min(seen, s.Seen+sitehealth.Every.Milliseconds())
 	}
+	if was := s.Site.newest; !slices.Equal(h.Dead, was.Dead) || !slices.Equal(h.DeadTopics, was.DeadTopics) {
+		t.reshape() // The site's names for its dead devices are their names here.
+	}
 	s.Site.newest = h
 }
 

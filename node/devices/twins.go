@@ -63,7 +63,7 @@ func findTwins(messages map[string]*announcement, audiences *AudienceFinder) twi
 	for _, m := range messages {
 		for _, e := range m.Entities {
 			readers := audiences.Of(e.Topic)
-			ownerID, _ := owner(&stream{Key: e.Topic}, nil)
+			ownerID, _ := owner(&stream{Key: e.Topic}, "", nil)
 			for _, id := range m.Device.IDs {
 				device := identity{m.Reach.Sender, id}
 				v := valueOf(device, e)
