@@ -1,4 +1,5 @@
-// The chart of one field, in SVG. A "curve" is the mean in a band from least to most, a "state" has steps, and "use" has bars.
+// The chart of one field, in SVG. A "curve" is the mean in a band from least to most, and "use" has bars.
+// A "state" has steps, and so has a number that is "held" until it changes.
 // A curve with the step 0 has a bucket for each reading, and shows the readings as they were sent.
 import {count, decimalsOf, make, setText, shape} from "./text.js";
 
@@ -7,6 +8,22 @@ const second = 1e3, minute = 60e3, hour = 60 * minute, day = 24 * hour;
 
 // A single reading is shown with up to sentDecimals decimals, which leaves out the noise of floating point.
 const sentDecimals = 4;
+
+// bucketsOf returns the points of a field in a series. If the key sends only changes, the field's last value holds in
+// each later point of the key, so the field has a gap only where the whole key has a gap.
+export function bucketsOf(data, name, scale = 1) {
+  const own = new Map(data.fields[name].map(([start, least, most, mean, count], i) => [start, {
+    start, count, least: least * scale, most: most * scale, mean: mean * scale,
+    last: data.last?.[name]?.[i][1] * scale, increase: data.increase?.[name]?.[i][1] * scale,
+  }]));
+  if (!data.on_change) return [...own.values()];
+  const starts = new Set(Object.values(data.fields).flat().map(([start]) => start)), all = [];
+  for (const start of [...starts].sort((a, b) => a - b)) {
+    const last = all.at(-1)?.last, held = {start, count: 0, least: last, most: last, mean: last, last, increase: 0};
+    if (own.has(start) || all.length) all.push(own.get(start) ?? held);
+  }
+  return all;
+}
 
 // A gap is a distance of more than gapFactor times the usual one.
 const gapFactor = 2.5;
@@ -93,7 +110,7 @@ function figure(v, decimals) {
 // A Chart calls onPoint with the time under the pointer, the finger or the arrow keys, and with null when they leave.
 export class Chart {
   constructor(kind, onPoint) {
-    this.kind = kind; this.title = make("bdi");
+    this.kind = kind; this.hasSteps = kind === "state" || kind === "held"; this.title = make("bdi");
     this.figure = make("figure", undefined, "as-" + kind); this.plot = make("div", undefined, "plot"); this.labels = make("div");
     this.reading = make("b"); this.detail = make("small"); this.time = null;
     const caption = make("figcaption"), drawing = shape("svg", {viewBox: `0 0 ${size} ${size}`, preserveAspectRatio: "none"});
@@ -143,7 +160,7 @@ export class Chart {
   // draw takes at least one bucket, in the order of time, and the range {from, to, step} in ms. The mean of a state's bucket
   // is its last level. entry is the key's last value, if known.
   draw(buckets, range, entry) {
-    const use = this.kind === "use", held = this.kind === "state" && !isRegular(buckets, range.step);
+    const use = this.kind === "use", held = this.hasSteps && !isRegular(buckets, range.step);
     const asSent = range.step === 0, pace = asSent ? minute : range.step; // A pause in typing readings is no gap.
     Object.assign(this, {buckets, range});
     this.runs = use ? buckets.map(b => [b]) : held ? [buckets] : runs(buckets, pace, entry?.interval_ms ?? 0);
@@ -157,7 +174,7 @@ export class Chart {
     set("grid", [...all.map(v => `M0 ${this.y(v)}H${size}`), ...ticks.map(([t]) => `M${this.x(t)} ${size}v30`)]);
     if (use) {
       set("band", buckets.map(b => `M${this.x(b.start + .1 * day)} ${size}V${this.y(b.mean)}H${this.x(b.start + .9 * day)}V${size}Z`));
-    } else if (this.kind === "state") {
+    } else if (this.hasSteps) {
       const change = b => `H${this.x(b.start)}V${this.y(b.least)}V${this.y(b.most)}V${this.y(b.mean)}`;
       set("mean", this.runs.map(run => `M${this.x(run[0].start)} ${this.y(run[0].mean)}${run.map(change).join("")}H${this.x(this.end(run))}`));
     } else {
@@ -179,7 +196,7 @@ export class Chart {
     this.time = time;
     const {buckets, range: {from, step}} = this, use = this.kind === "use", state = this.kind === "state";
     let i = time === null ? buckets.length - 1 : this.nearest(time);
-    if (state && i && time !== null && buckets[i].start > time) i--;
+    if (this.hasSteps && i && time !== null && buckets[i].start > time) i--;
     const b = buckets[i], slack = use ? 0 : step / 2, sum = what => buckets.reduce((n, each) => n + each[what], 0);
     const stamp = t => new Date(t).toLocaleString([], {dateStyle: "medium", timeStyle: use ? undefined : step < minute ? "medium" : "short"});
     // A number has one more decimal than the axis, so that the readings of a flat curve still differ.
@@ -192,9 +209,10 @@ export class Chart {
     else if (!covered) say("–", stamp(time) + " · no reading");
     else if (b.least === b.most) say(shown(b.mean) + this.unit, start + (use && b.start - buckets[i - 1]?.start > 1.5 * day ? " · with the gap before" : ""));
     else if (state) say(shown(b.mean), `${start} · was ${shown(b.least)} and ${shown(b.most)}`);
-    else say(shown(b.mean) + this.unit, `${start} · mean of ${b.count}, from ${shown(b.least)} to ${shown(b.most)}`);
+    else say(shown(b.mean) + this.unit,
+      `${start} · ${this.hasSteps ? "" : `mean of ${b.count}, `}from ${shown(b.least)} to ${shown(b.most)}`);
     this.reading.title = covered ? b.mean : use || state ? "" : `${this.least} to ${this.most}`;
-    const x = this.x(covered && !state ? this.middle(b) : time);
+    const x = this.x(covered && !this.hasSteps ? this.middle(b) : time);
     this.paths.rule.setAttribute("d", time === null ? "" : `M${x} 0V${size}`);
     this.paths.mark.setAttribute("d", covered ? `M${x} ${this.y(b.mean)}h.01` : "");
     this.plot.setAttribute("aria-valuenow", Math.round(100 * (i + 1) / this.buckets.length));

@@ -1,7 +1,7 @@
 // The charts of a key's or a device's view: which of them are drawn, in which order, and which are folded.
 import {$, byImportance} from "./text.js";
 import {chartedValues} from "./devices.js";
-import {Chart} from "./chart.js";
+import {Chart, bucketsOf} from "./chart.js";
 
 // charts holds the charts on the page, by their kind, key and field.
 const charts = new Map();
@@ -15,8 +15,12 @@ export function clearCharts() {
   $("other-charts").replaceChildren();
 }
 
-// sentReadings returns the readings of a field as they were sent, or null if there are too many.
-export const sentReadings = (data, name) => Object.hasOwn(data.readings ?? {}, name) ? data.readings[name] : null;
+// sentReadings returns the readings of a field as they were sent, or null if they are too many or only changes.
+export const sentReadings = (data, name) =>
+  !data.on_change && Object.hasOwn(data.readings ?? {}, name) ? data.readings[name] : null;
+
+// sensorOf returns the start of a field's name that says which of the sensors of a key has sent the field, or "".
+const sensorOf = name => name.match(/^(\[.*\]|ZbReceived\.[^.]+)\./)?.[0] ?? "";
 
 // The values of a site say in words all that the raw fields of its health say.
 const isHealth = (device, key) => Boolean(device?.site) && key.endsWith("/health");
@@ -25,7 +29,7 @@ const isHealth = (device, key) => Boolean(device?.site) && key.endsWith("/health
 // and the last message may be that of another sensor.
 export function fieldsOf(device, key, entry) {
   const values = device?.values?.filter(v => v.key === key) ?? [];
-  const sensor = values[0]?.field.match(/^\[.*\]\./)?.[0] ?? "";
+  const sensors = new Set(values.map(v => sensorOf(v.field))), [sensor = ""] = sensors.size === 1 ? sensors : [];
   const unlisted = (entry?.fields ?? []).filter(f => !values.some(v => v.field === f.name));
   return {sensor, fields: sensor || isHealth(device, key) ? values : [...values, ...unlisted]};
 }
@@ -38,9 +42,9 @@ function isRestingMeter(field, points = []) {
 
 // isMeter follows a field's state class. A "total" may also fall, so its readings decide, as they do without a class.
 export function isMeter(device, {key, data}, field) {
-  const stated = device?.values?.find(v => v.key === key && v.field === field)?.state_class;
+  const {state_class: stated, unit} = device?.values?.find(v => v.key === key && v.field === field) ?? {};
   if (stated === "total_increasing") return true;
-  if (stated?.startsWith("measurement")) return false;
+  if (stated?.startsWith("measurement") || /^(k?W|V|A|%|°.)$/.test(unit)) return false;
   const kind = data.kinds?.[field];
   return kind ? kind === "meter" : isRestingMeter(field === "value" ? key : field, data.fields[field]);
 }
@@ -51,17 +55,21 @@ function seriesOf(device, part) {
   const place = name => fields.findIndex(f => (f.field ?? f.name) === name) >>> 0;
   const isListed = name => fields[place(name)]?.field !== undefined;
   const order = (a, b) => (isListed(a) || isListed(b) ? 0 : byImportance(a, b)) || place(a) - place(b);
-  const names = Object.keys(part.data.fields).filter(name => name.startsWith(sensor) || name[0] !== "[");
+  const names = Object.keys(part.data.fields).filter(name => name.startsWith(sensor) || !sensorOf(name));
   const shown = isHealth(device, part.key) ? names.filter(isListed) : names;
   return shown.sort(order).map(name => ({part, name, field: fields[place(name)] ?? {}}));
 }
 
-function bucketsOf(kind, data, name, sent) {
-  const points = sent?.map(([at, value]) => [at, value, value, value, 1]) ?? data.fields[name];
-  return points.map(([start, least, most, mean, count], i) => {
-    if (least === most) mean = least; // The node's mean includes the value that held before the first reading.
-    if (kind === "use") least = most = mean = data.increase[name][i][1];
-    return {start, least, most, count, mean: kind === "state" ? data.last[name][i][1] : mean};
+const flat = (start, value, count) => ({start, least: value, most: value, mean: value, count});
+
+// drawnBuckets returns the buckets of a chart. A step that lasts beyond its bucket has the level of the last reading.
+function drawnBuckets(kind, data, name, sent, scale = 1) {
+  if (sent) return sent.map(([at, value]) => flat(at, value * scale, 1));
+  return bucketsOf(data, name, scale).map((b, i, all) => {
+    if (kind === "use") return flat(b.start, b.increase, b.count);
+    const lasts = kind === "state" || (kind === "held" && all[i + 1]?.start !== b.start + data.step_ms);
+    // The node's mean includes the value that held before the first reading.
+    return {...b, mean: lasts ? b.last : b.least === b.most ? b.least : b.mean};
   });
 }
 
@@ -72,11 +80,11 @@ function figureOf(kind, {part, name, field}, title, axis) {
   if (!charts.has(id)) charts.set(id, new Chart(kind, time => charts.forEach(c => c.point(time))));
   const chart = charts.get(id);
   chart.describe(title + (kind === "use" ? ", use each day" : ""), field);
-  const buckets = bucketsOf(kind, data, name, sent), start = field.last_seen_ms;
+  const buckets = drawnBuckets(kind, data, name, sent, field.scale), start = field.last_seen_ms;
   // The newest copy of a relay's state may have come on another key.
   if (kind === "state" && field.on && start > part.entry?.timestamp && start > buckets.at(-1).start && start < to) {
     const mean = +(field.shown === field.on);
-    if (mean !== buckets.at(-1).mean) buckets.push({start, least: mean, most: mean, mean, count: 1});
+    if (mean !== buckets.at(-1).mean) buckets.push(flat(start, mean, 1));
   }
   chart.draw(buckets, {from, to, step: sent ? 0 : data.step_ms}, part.entry);
   return chart.figure;
@@ -100,8 +108,9 @@ export function drawCharts({device, parts, axis, foldsOthers}) {
     const {part, name, field} = each;
     // Several keys of a device may have a field of the same name.
     const title = (field.name ?? name) + (parts.length > 1 && !main.includes(each) ? " · " + part.key : "");
-    const kinds = [part.data.kinds?.[name] === "state" ? "state" : "curve"];
-    if (isMeter(device, part, name) && part.days?.fields[name]) kinds.unshift("use");
+    const counts = isMeter(device, part, name), isHeld = part.data.on_change && !counts;
+    const kinds = [part.data.kinds?.[name] === "state" ? "state" : isHeld ? "held" : "curve"];
+    if (counts && part.days?.fields[name]) kinds.unshift("use");
     return kinds.map(kind => figureOf(kind, each, title, axis));
   };
   const shown = main.flatMap(figuresOf);

@@ -105,9 +105,12 @@ function csvLinks(key) {
     return Object.assign(make("a", text), {href, download: filename, title: title + ", with times in " + tz});
   };
   const steps = [...csvSteps].filter(([, hours]) => view.from || hours < lengthInHours());
+  // Fitted charts end at the last number, and the messages of a failure follow that number.
+  const range = view.fitted && {from: instant(0), to: undefined};
+  const stored = view.fitted ? "All messages" : "The messages of this range";
   return [
     ...steps.map(([step]) => download(step + "s", "series", {step}, "The whole range, a row for each " + step)),
-    download("stored messages", "records", {}, "The messages of this range that are still stored")];
+    download("stored messages", "records", {...range}, stored + " that are still stored")];
 }
 
 // offerCSV has a line of links for the view's key, and one for each other key with values of its device.
@@ -133,7 +136,7 @@ export function refreshKey() {
   newest.tick(view);
   series.tick(view && knowsKeys);
   use.tick(hasUse());
-  messages.tick(entry && entry.offset !== listed);
+  messages.tick(entry && knowsKeys && entry.offset !== listed);
   if (view) draw();
 }
 
@@ -166,16 +169,25 @@ function showAge() {
   setChildren($("key-age"), [ageOf(entry), make("span", rest)]);
 }
 
+// isFrom reports whether a message has each word of a sensor's id. A packet of Meshtastic also names other nodes.
+function isFrom(words, text) {
+  const sender = text.match(/"from":\s*(\d+)/)?.[1], tokens = s => s.split(/[\s"':,{}]+/);
+  return words.length === 1 && sender ? words[0] === sender : words.flatMap(tokens).every(w => tokens(text).includes(w));
+}
+
 // The messages are read again only when the key has a new one, because a rare key takes a long search.
 const messages = new Poll(async signal => {
   const {topic, key} = view, {offset} = entry, began = Date.now();
   try {
     // One answer holds about 1 MB from the oldest message on, and the newest has to be in it.
     const last = Math.min(mostMessages, Math.ceil(500e3 / (entry.value_bytes ?? 1)));
-    const got = await (await get(path(topic, "records", {key: filter(key), last}), withTimeout(signal))).json();
+    const {sensor} = fieldsOf(deviceOf(view), key), words = sensor.replace(/^ZbReceived\.|^\[|\]?\.$/g, "").split(" ");
+    const contains = words.find(w => /\d\d/.test(w)) ?? (words[0] || undefined);
+    const isOwn = r => r.key === key && (!sensor || isFrom(words, plain(r.value)));
+    const got = await (await get(path(topic, "records", {key: filter(key), last, contains}), withTimeout(signal))).json();
     if (signal.aborted) return 0;
     listed = offset;
-    setChildren($("messages"), got.records.filter(r => r.key === key).reverse().map(r => {
+    setChildren($("messages"), got.records.filter(isOwn).reverse().map(r => {
       const li = make("li");
       li.append(make("time", when(r.timestamp)), make("bdi", plain(r.value)));
       return li;
@@ -191,6 +203,15 @@ async function readSeries(key, steps, signal) {
   const text = await (await get(path(logTopicOf(key), "series", {...selection(), key, ...steps}), signal)).text();
   const data = JSON.parse(text.trim().split("\n").at(-1));
   if (!data.done || signal.aborted) throw new Error(data.error ?? "the answer ended early");
+  // The node looks back for a month. The listing has the values that have held for longer.
+  const hasHeld = v => data.on_change && v.key === key && v.last_seen_ms < data.from && v.text && !v.old;
+  for (const v of viewedDevice()?.values?.filter(hasHeld) ?? []) {
+    const level = v.on ? +(v.shown === v.on) : +v.text;
+    if (data.fields[v.field] || !isFinite(level)) continue;
+    data.fields[v.field] = [[data.from, level, level, level, 0]];
+    data.last[v.field] = [[data.from, level]];
+    if (v.on) data.kinds[v.field] = "state";
+  }
   return data;
 }
 
@@ -256,7 +277,7 @@ async function findExtent(signal) {
 function axis() {
   if (!view.fitted) return drawn;
   const [from, to] = hasMany(drawn) ? [drawn.from, drawn.to] : [view.fitted.from, view.fitted.to - 1];
-  const margin = (to - from) / 25 || minute;
+  const margin = to - from > 1 ? (to - from) / 25 : minute;
   return {from: from - margin, to: to + margin};
 }
 
@@ -264,13 +285,14 @@ function legend() {
   if (!hasCharts()) return "";
   if (!hasMany(drawn)) return "The readings are drawn as they were sent.";
   const step = drawn.step_ms < 1000 ? drawn.step_ms + " ms" : duration(drawn.step_ms);
-  return "A curve is the mean of each " + step + ", in a band from least to most.";
+  const steps = drawn.parts.some(part => part.data.on_change) ? " Steps show a value that holds until it changes." : "";
+  return "A curve is the mean of each " + step + ", in a band from least to most." + steps;
 }
 
 // aboutMissingCharts names the main values that have no chart, because the range has none of their readings.
 function aboutMissingCharts() {
   const isDrawn = v => drawn.parts.some(({key, data}) => key === v.key && Object.hasOwn(data.fields, v.field));
-  const missing = wholeDevice() ? chartedValues(wholeDevice()).filter(v => v.old && !isDrawn(v)) : [];
+  const missing = wholeDevice() ? chartedValues(wholeDevice()).filter(v => (v.old || v.on || isFinite(v.shown)) && !isDrawn(v)) : [];
   return missing.length ? "No readings of " + missing.map(v => v.name).join(", ") + " in this range." : "";
 }
 
@@ -290,7 +312,9 @@ const chartPoll = update => new Poll(async signal => {
   }
   refreshKey();
   const incomplete = drawn.incomplete ?? days?.incomplete;
-  const empty = hasCharts() ? aboutMissingCharts() : "No readings in this range.";
+  const hasMessage = entry?.timestamp >= drawn.from && entry.timestamp < drawn.to;
+  const empty = hasCharts() ? aboutMissingCharts() :
+    hasMessage ? "The messages of this range have no number to draw." : "No readings in this range.";
   if (days || !hasUse()) $("key-rest").hidden = false;
   setText($("key-note"), incomplete ? "The charts are incomplete: " + incomplete + "." : empty);
   setText($("key-legend"), legend() +

@@ -3,9 +3,9 @@ import {$, count, decimalsOf, make, number, setItems, setText, shape, unmarked, 
 import {get, path} from "./address.js";
 import {
   aboutFailedChange, chartedValues, failure, forget, isOld, keyLink, lastSeen, listing, mainValues, ownAge,
-  searchAgain, topicOf, watch, watchButton,
+  searchAgain, topicOf, watch, watchButton, whereIs,
 } from "./devices.js";
-import {runs} from "./chart.js";
+import {bucketsOf, runs} from "./chart.js";
 
 // The place of each device on the first screen.
 
@@ -25,9 +25,10 @@ function groupBy(devices, nameOf) {
   return groups;
 }
 
-// foldsOf returns a fold for each room, then for each first level that several devices share, then one for the others.
-function foldsOf(devices) {
-  const sorted = groups => [...groups].sort(([a], [b]) => order(a, b));
+// foldsOf returns a fold for each room, for each first level that several devices share, for each site, and for the rest.
+function foldsOf(all) {
+  const sorted = groups => [...groups].sort(([a], [b]) => order(a, b)), devices = all.filter(d => !d.at_site);
+  const sites = sorted(groupBy(all.filter(d => d.at_site), d => d.at_site));
   const rooms = sorted(groupBy(devices.filter(d => d.room), d => d.room));
   const levels = sorted(groupBy(devices.filter(d => !d.room), d => d.keys.map(firstLevel).sort().at(-1) ?? ""));
   const isShared = ([name, members]) => name !== "" && members.length > 1;
@@ -35,6 +36,7 @@ function foldsOf(devices) {
   return [
     ...rooms.map(([title, devices]) => ({id: "room:" + title, title, devices})),
     ...levels.filter(isShared).map(([level, devices]) => ({id: "level:" + level, title: level + "/", devices})),
+    ...sites.map(([title, devices]) => ({id: "site:" + title, title, devices})),
     {id: "others", title: "Others", devices: others},
   ];
 }
@@ -165,7 +167,8 @@ function item(d, ...parts) {
 }
 
 const seenAndWhy = d => "Last seen " + lastSeen(d) + (d.why ? ": " + d.why + "." : "");
-const lateRow = d => item(d, make("small", seenAndWhy(d)));
+const joined = (...texts) => texts.filter(Boolean).join(" · ");
+const lateRow = d => item(d, make("small", joined(whereIs(d), seenAndWhy(d))));
 
 // shortName returns the last part of a value's name. The number of a channel keeps the part before it, as in Power.1.
 const shortName = v => v.name.match(/[^.]*(\.\d+)?$/)[0].replaceAll("_", " ");
@@ -183,7 +186,7 @@ const tellsOfDead = (d, v) =>
   Boolean(d.site) && ["problems", "dead_devices"].includes(v.field) && d.values.some(countsDead);
 
 function tile(d, foldTitle) {
-  const values = make("p"), room = d.room && d.room !== foldTitle ? " · " + d.room : "";
+  const values = make("p"), where = whereIs(d, foldTitle);
   values.append(...mainValues(d).map(v => {
     const a = keyLink(d, v.key, (d.old || v.old) && v.shown !== "missing" ? "was " : "", make("b", v.shown), v.unit ? " " + v.unit : "");
     a.append(make("small", labelOf(v, mainValues(d)) + ownAge(d, v)));
@@ -191,7 +194,7 @@ function tile(d, foldTitle) {
     a.firstElementChild.classList.toggle("warn", tellsOfDead(d, v));
     return a;
   }));
-  const seen = d.old || d.why || d.not_heard ? seenAndWhy(d) : lastSeen(d) + room;
+  const seen = d.old || d.why || d.not_heard ? joined(where, seenAndWhy(d)) : joined(lastSeen(d), where);
   const eye = Object.assign(make("span", "", "eye"), {role: "img", title: "watched"});
   return item(d, values, wrap("div", ...slotOf(d)), wrap("small", seen, d.watched && !d.dead ? eye : ""));
 }
@@ -225,7 +228,7 @@ const curves = new Map();
 function slotOf(d) {
   const v = mainValues(d).find(v => v.shown && isFinite(v.shown));
   if (!v || /[+#]/.test(v.key) || listing.at - d.last_seen_ms > day) return [];
-  return [slot(JSON.stringify([topicOf(d, v.key), v.key, v.field, v.name, v.unit ?? ""]))];
+  return [slot(JSON.stringify([topicOf(d, v.key), v.key, v.field, v.name, v.unit ?? "", v.scale]))];
 }
 
 function slot(id) {
@@ -236,11 +239,11 @@ function slot(id) {
   return e;
 }
 
-async function readCurve([topic, key, field, name, unit], signal) {
+async function readCurve([topic, key, field, name, unit, scale], signal) {
   const answer = await (await get(path(topic, "series", {key, step: "curve"}), signal)).text();
-  const {from, to, fields} = JSON.parse(answer.trim().split("\n").at(-1));
+  const data = JSON.parse(answer.trim().split("\n").at(-1)), {from, to} = data;
   const rounded = n => +n.toFixed(decimalsOf(n));
-  const hours = fields[field].map(([start, , , mean, count]) => ({start, count, mean: rounded(mean)}));
+  const hours = bucketsOf(data, field, scale ?? 1).map(b => ({...b, mean: rounded(b.mean)}));
   const means = hours.map(h => h.mean), least = Math.min(...means), most = Math.max(...means);
   const y = mean => least < most ? 100 * (most - mean) / (most - least) : 50;
   const point = ({start, mean}) => [100 * (start - from) / (to - from), y(mean)];

@@ -1,6 +1,6 @@
 // The last values of a topic: which topic, which of its keys, and when to ask again.
-import {$, count, make, number, setChildren, setText} from "./text.js";
-import {Poll, get, link, path, topicLink, withTimeout} from "./address.js";
+import {$, count, make, number, setChildren, setText, wrap} from "./text.js";
+import {Poll, base, get, link, path, topicLink, withTimeout} from "./address.js";
 import {drawTree, focusRow, setKeys} from "./tree.js";
 
 const mostGuesses = 3, guessed = new Set();
@@ -101,14 +101,18 @@ function draw() {
   setText($("quiet"), number(quiet) + " quiet");
   $("quiet").setAttribute("aria-pressed", onlyQuiet);
   drawTree(answer ? Date.now() - answer.at : 0);
-  setText($("keys-note"), failure || note(keys));
+  const href = base + path(topic, "records", {key: askedFilter, from: new Date(0).toISOString(), format: "csv",
+    tz: Intl.DateTimeFormat().resolvedOptions().timeZone});
+  const download = Object.assign(make("a", "CSV of their stored messages"), {href, download: ""});
+  const csv = askedFilter && selected.length ? [" ", download] : [];
+  setChildren($("keys-note"), [...wrap("span", failure || note(keys), ...csv).childNodes]);
 }
 
 function note(keys) {
   if (!answer) return "Reading …";
   const more = (answer.complete ? "" : " Reading older records …") +
     (answer.truncated ? " The topic has more keys. A search with + or # finds them, such as hall/#." : "");
-  const wildcards = /[+#*]/.test(search()) && !askedFilter ?
+  const wildcards = askedFilter ? " With a wildcard, letter case counts." : /[+#*]/.test(search()) ?
     " A wildcard is a whole level: + for one, as in home/+/door, or a last # for all, as in home/#." : "";
   if (!selected.length && search()) return "No key matches." + wildcards + more;
   if (!keys.length) return more || "This topic has no record with a key that you may read. Its own view also has those without a key.";
