@@ -74,7 +74,7 @@ func TestSites_aClusterSendsOneHealthAndAHubOfThreeRaisesTheAlarm(t *testing.T) 
 		}
 		time.Sleep(offlineTimeout)
 		for _, n := range hub {
-			awaitBody(t, n, "/api/cluster", "1 site is unwell: shop7. 1 device is dead: from/shop7/pump.")
+			awaitBody(t, n, "/api/cluster", "1 site is unwell: shop7. 1 device is dead: plant/pump at shop7.")
 			awaitBody(t, n, "/metrics", "edged_devices_dead 2")
 		}
 		alarm := &sensor{id: "phone"}
@@ -126,7 +126,7 @@ func TestSites_theHubShowsTheDevicesOfASiteAsTheSiteDoes(t *testing.T) {
 		if h := b.lastHealth(); !slices.Equal(h.DeadTopics, []string{"door"}) {
 			t.Errorf("%+v", h)
 		}
-		awaitBody(t, hub, "/api/cluster", "2 devices are dead: Cold store, Door.")
+		awaitBody(t, hub, "/api/cluster", "2 devices are dead: Cold store at shop7, Door at shop7.")
 	})
 }
 

@@ -109,6 +109,7 @@ func TestPage_aShellysPowerIsDrawnAsStepsInEachRange(t *testing.T) {
 	}
 	const on, off = `"apower":2000,"output":true`, `"apower":0,"output":false`
 	storeAt(t, c, 40*24*time.Hour, change("shelly-idle", off)...)
+	storeAt(t, c, 80*time.Hour, change("shelly-gone", on)...)
 	storeEach(t, c, 72*time.Hour, 2*time.Minute, func(age time.Duration) (pairs []string) {
 		energy := fmt.Sprintf(`"aenergy":{"total":%.0f}`, 9000-age.Minutes())
 		isUnplugged := age > 90*time.Minute && age < 10*time.Hour
@@ -157,7 +158,9 @@ func TestPage_aShellysPowerIsDrawnAsStepsInEachRange(t *testing.T) {
 	b.equals(chartTitles, titles)
 	reads(12, "0 W")
 
-	t.Log("No value holds in the future.")
+	t.Log("No value holds after the end of a plug, or in the future.")
+	open("shelly-gone", "day")
+	b.shows("#key-note", "No readings in this range.")
 	future := time.Now().AddDate(0, 0, 3).Format(time.DateOnly)
 	b.visit(c, "topic=mqtt&key=shelly-heater/events/rpc&from="+future+"&to="+future)
 	b.shows("#key-note", "No readings in this range.")

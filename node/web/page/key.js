@@ -169,10 +169,12 @@ function showAge() {
   setChildren($("key-age"), [ageOf(entry), make("span", rest)]);
 }
 
+const wordsOf = text => text.match(/[\p{L}\p{N}]+/gu) ?? [];
+
 // isFrom reports whether a message has each word of a sensor's id. A packet of Meshtastic also names other nodes.
-function isFrom(words, text) {
-  const sender = text.match(/"from":\s*(\d+)/)?.[1], tokens = s => s.split(/[\s"':,{}]+/);
-  return words.length === 1 && sender ? words[0] === sender : words.flatMap(tokens).every(w => tokens(text).includes(w));
+function isFrom(id, text) {
+  const sender = /^\d+$/.test(id) && text.match(/"from":\s*(\d+)/)?.[1], words = wordsOf(text);
+  return sender ? sender === id[0] : id.every(word => words.includes(word));
 }
 
 // The messages are read again only when the key has a new one, because a rare key takes a long search.
@@ -181,10 +183,11 @@ const messages = new Poll(async signal => {
   try {
     // One answer holds about 1 MB from the oldest message on, and the newest has to be in it.
     const last = Math.min(mostMessages, Math.ceil(500e3 / (entry.value_bytes ?? 1)));
-    const {sensor} = fieldsOf(deviceOf(view), key), words = sensor.replace(/^ZbReceived\.|^\[|\]?\.$/g, "").split(" ");
-    const contains = words.find(w => /\d\d/.test(w)) ?? (words[0] || undefined);
-    const isOwn = r => r.key === key && (!sensor || isFrom(words, plain(r.value)));
-    const got = await (await get(path(topic, "records", {key: filter(key), last, contains}), withTimeout(signal))).json();
+    // Among the sensors of a key, the node searches for the most telling word of the id.
+    const id = wordsOf(fieldsOf(deviceOf(view), key).sensor), contains = id.find(w => /\d\d/.test(w)) ?? id.at(-1);
+    const isOwn = r => r.key === key && (!contains || isFrom(id, plain(r.value)));
+    const asked = path(topic, "records", {key: filter(key), last, contains});
+    const got = await (await get(asked, withTimeout(signal))).json();
     if (signal.aborted) return 0;
     listed = offset;
     setChildren($("messages"), got.records.filter(isOwn).reverse().map(r => {
@@ -203,9 +206,15 @@ async function readSeries(key, steps, signal) {
   const text = await (await get(path(logTopicOf(key), "series", {...selection(), key, ...steps}), signal)).text();
   const data = JSON.parse(text.trim().split("\n").at(-1));
   if (!data.done || signal.aborted) throw new Error(data.error ?? "the answer ended early");
-  // The node looks back for a month. The listing has the values that have held for longer.
-  const hasHeld = v => data.on_change && v.key === key && v.last_seen_ms < data.from && v.text && !v.old;
-  for (const v of viewedDevice()?.values?.filter(hasHeld) ?? []) {
+  return data.on_change && viewedDevice() ? withHeld(data, key, viewedDevice()) : data;
+}
+
+// withHeld completes the series of a key that sends only changes. The node looks back for a month, and the listing has
+// the values that have held for longer. No value holds in a range that begins after the device has fallen silent.
+function withHeld(data, key, device) {
+  if (isOld(device) && device.last_seen_ms < data.from) return {...data, fields: {}};
+  const hasHeld = v => v.key === key && v.last_seen_ms < data.from && v.text && !v.old;
+  for (const v of device.values.filter(hasHeld)) {
     const level = v.on ? +(v.shown === v.on) : +v.text;
     if (data.fields[v.field] || !isFinite(level)) continue;
     data.fields[v.field] = [[data.from, level, level, level, 0]];
@@ -292,7 +301,9 @@ function legend() {
 // aboutMissingCharts names the main values that have no chart, because the range has none of their readings.
 function aboutMissingCharts() {
   const isDrawn = v => drawn.parts.some(({key, data}) => key === v.key && Object.hasOwn(data.fields, v.field));
-  const missing = wholeDevice() ? chartedValues(wholeDevice()).filter(v => (v.old || v.on || isFinite(v.shown)) && !isDrawn(v)) : [];
+  const isEarlier = v => (v.on || isFinite(v.shown)) && v.last_seen_ms < drawn.from;
+  const lacksChart = v => (v.old || isEarlier(v)) && !isDrawn(v);
+  const missing = wholeDevice() ? chartedValues(wholeDevice()).filter(lacksChart) : [];
   return missing.length ? "No readings of " + missing.map(v => v.name).join(", ") + " in this range." : "";
 }
 

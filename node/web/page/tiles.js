@@ -25,7 +25,7 @@ function groupBy(devices, nameOf) {
   return groups;
 }
 
-// foldsOf returns a fold for each room, for each first level that several devices share, for each site, and for the rest.
+// foldsOf returns a fold for each room, for each first level that several devices share, each site, and the rest.
 function foldsOf(all) {
   const sorted = groups => [...groups].sort(([a], [b]) => order(a, b)), devices = all.filter(d => !d.at_site);
   const sites = sorted(groupBy(all.filter(d => d.at_site), d => d.at_site));
