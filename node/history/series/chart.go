@@ -311,7 +311,8 @@ func (s *Series) total() (all summary.Stat) {
 // noMeter matches the names of values that may rise for days and count no use: a measurement, a clock, or the use of a
 // period that is over. The end of a name decides, so ENERGY.Power.0 and total_act_power are no meters.
 var noMeter = regexp.MustCompile(`(power|voltage|current|temperature|humidity|pressure|yesterday|period|by_minute|` +
-	`uptime|uptimesec|timestamp|unixtime|(^|[./_])(ts|temp)|(^|[./])time)(_(k?w|v|a|c|f|m?s|sec))?([./]?\d+)?(/state)?$`)
+	`uptime|uptimesec|timestamp|unixtime|(^|[./_])(ts|temp)|(^|[./])time)` +
+	`(_(k?w|v|a|c|f|m?s|sec))?([./]?\d+)?(/state)?$`)
 
 // Kind returns the kind that the readings show. A meter hardly ever falls. Unless the field's name suggests a meter,
 // the readings have to show that for most of a day, because a temperature also rises for hours.
