@@ -32,6 +32,9 @@ type ScanOptions struct {
 	MaxExpanded int64
 	// Repack gives each Omitted record its Repacked.
 	Repack bool
+	// Cut, if above 0, keeps so many bytes of the value of a record that is too large to decompress. The record is then
+	// Omitted only if its key or its headers take more than Cut. Cut needs a MaxRecord of 1 MiB or more, and no Repack.
+	Cut int
 
 	alone  bool // see ScanAlone
 	narrow bool // no window beyond MaxDecompressed, whatever the memory limit
@@ -45,6 +48,8 @@ type Scanned struct {
 	// Omitted means that the record is larger than MaxRecord. It has its offset and timestamp, and an empty key unless
 	// the key is null.
 	Omitted bool
+	// CutBytes counts the bytes that ScanOptions.Cut has taken off the end of the value.
+	CutBytes int64
 	// Repacked is nil unless the record is Omitted and the options ask for it.
 	Repacked *Repacked
 }
@@ -255,6 +260,9 @@ func (s *scanner) nextLarge(size int, o ScanOptions) (Scanned, error) {
 	}
 	k := skipper{stream: s.stream, left: int64(size), bad: c.bad}
 	k.skip(int64(len(first) - len(c.b)))
+	if rec.Offset >= o.From && o.Cut > 0 {
+		return k.cut(rec, o.Cut)
+	}
 	if k.nullable() {
 		rec.Key = []byte{}
 	}

@@ -171,5 +171,13 @@ func FuzzScan(f *testing.F) {
 		if !reflect.DeepEqual(small, want) || !reflect.DeepEqual(streamed, want) {
 			t.Errorf("Records: %v, Scan: %v, as a stream: %v", want, small, streamed)
 		}
+		var cut []bool
+		b.scanLarge(ScanOptions{MaxExpanded: maxStreamed, Cut: len(body)}, func(_ Scanned, err error) bool {
+			cut = append(cut, err == nil)
+			return true
+		})
+		if !reflect.DeepEqual(cut, want) {
+			t.Errorf("Records: %v, with Cut: %v", want, cut)
+		}
 	})
 }
