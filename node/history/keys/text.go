@@ -24,8 +24,8 @@ type Text struct {
 	begins [256]bool
 	// lowBytes is true for the lowest byte of the code point of each letter.
 	lowBytes [256]bool
-	// isShown is true for a text of NewShownText.
-	isShown bool
+	// shown is nil unless the text is of NewShownText.
+	shown *shown
 }
 
 // letter has a character in all its cases. Unicode gives a character at most four, and fewer cases are repeated.
@@ -43,30 +43,45 @@ func (l *letter) is(r rune) bool { return r == l[0] || r == l[1] || r == l[2] ||
 
 // NewText returns a Query.Contains, which is nil for an empty text. An error is worded to follow a parameter's name.
 func NewText(text string) (*Text, error) {
-	switch {
-	case text == "":
-		return nil, nil
-	case len(text) > MaxTextBytes:
-		return nil, fmt.Errorf("has %d bytes; give a text of at most %d", len(text), MaxTextBytes)
-	case !utf8.ValidString(text):
-		return nil, errors.New("is not UTF-8; give the text in that encoding")
+	if err := checkText(text, MaxTextBytes); err != nil || text == "" {
+		return nil, err
 	}
+	return newText(text, letterOf), nil
+}
+
+func checkText(text string, maxBytes int) error {
+	switch {
+	case len(text) > maxBytes:
+		return fmt.Errorf("has %d bytes; give a text of at most %d", len(text), maxBytes)
+	case !utf8.ValidString(text):
+		return errors.New("is not UTF-8; give the text in that encoding")
+	}
+	return nil
+}
+
+// newText takes a text that is not empty. meanings returns the characters that a character of the text finds.
+func newText(text string, meanings func(rune) letter) *Text {
 	t := new(Text)
 	matched := 0
 	for i, r := range text {
 		if i > 0 {
 			matched = t.advance(matched, r)
 		}
-		t.letters = append(t.letters, letterOf(r))
+		t.letters = append(t.letters, meanings(r))
 		t.fallback = append(t.fallback, matched)
-		for _, variant := range letterOf(r) {
+		for _, variant := range meanings(r) {
 			t.lowBytes[byte(variant)] = true
 		}
 	}
 	for _, r := range t.letters[0] {
 		t.begins[string(r)[0]] = true
 	}
-	return t, nil
+	if t.letters[0].is(invalidByte) {
+		for b := utf8.RuneSelf; b < len(t.begins); b++ {
+			t.begins[b] = true
+		}
+	}
+	return t
 }
 
 // advance returns how many letters match after a further character.
@@ -122,9 +137,6 @@ func (t *Text) endInUnescaped(data []byte) int {
 			return i + size
 		}
 		i += size
-		if t.isShown {
-			i += layoutAt(data, i)
-		}
 	}
 	return 0
 }
@@ -145,9 +157,6 @@ func (t *Text) endInStored(data []byte) int {
 			return i + size
 		}
 		i += size
-		if t.isShown {
-			i += layoutAt(data, i)
-		}
 	}
 	return 0
 }

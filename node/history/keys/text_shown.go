@@ -1,95 +1,134 @@
 package keys
 
 import (
+	"encoding/json"
+	"regexp"
 	"sort"
-	"strings"
+	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"edged/record"
 )
 
-// This file finds a text that a reader has copied from the status page. The page indents JSON, lists the headers as
-// "key: value", and writes U+FFFD for a byte that is not UTF-8.
+// This file finds a text that a reader has copied from the status page. A record has such a text if the text is in its
+// stored bytes, or in what the page shows of those bytes:
+//
+//	stored          shown
+//	{"a":1}         {"a": 1}, on indented lines
+//	a line break    ⏎, in a row and in the search field
+//	U+200E          \u200e, as every character that cannot be seen or copied
+//	the byte 0xFC   U+FFFD
+//	a header        key: value
 
 const (
-	// maxMatchBytes is how far before its end the start of a match is sought. Only white space makes a match longer.
-	maxMatchBytes = 4 << 10
+	// maxShownBytes bounds a text of the page, which indentation and escapes make longer than the stored text.
+	maxShownBytes = 4 * MaxTextBytes
+	// maxMatchBytes is how far before its end the start of a match is sought. Only escapes make a match longer.
+	maxMatchBytes = maxShownBytes * unitBytes
 	// contextBytes is how much an Excerpt has on each side of its match.
 	contextBytes = 40
+	// shownLineBreak stands for a line break where the page has only a single line.
+	shownLineBreak = '⏎'
 )
 
-// NewShownText is NewText for a text as the page shows it. Such a text is also found in headers. White space does not
-// count at its ends, or beside the punctuation of JSON.
+// shown is what a Text needs to find the page's forms of a record.
+type shown struct {
+	// unescaped is the text with the page's escapes undone. The field is nil if the text has none.
+	unescaped *Text
+	// layout is nil if the text has no white space that the page may have added to JSON.
+	layout *layout
+}
+
+// NewShownText is NewText for a text as the page shows it. Such a text is also found in headers.
 func NewShownText(text string) (*Text, error) {
-	data := []byte(text)
-	if trimmed := strings.TrimSpace(text); trimmed != "" {
-		data = []byte(trimmed)
-	}
-	var compact []byte
-	for i := 0; i < len(data); i += 1 + layoutAt(data, i+1) {
-		compact = append(compact, data[i])
-	}
-	t, err := NewText(string(compact))
-	if t == nil {
+	if err := checkText(text, maxShownBytes); err != nil || text == "" {
 		return nil, err
 	}
-	t.isShown = true
-	for i, l := range t.letters {
-		if l.is(utf8.RuneError) {
-			t.letters[i][1] = invalidByte
-		}
-	}
-	if t.letters[0].is(invalidByte) {
-		for b := utf8.RuneSelf; b < len(t.begins); b++ {
-			t.begins[b] = true
-		}
+	t := newShownText(text)
+	// An escape may also be stored as it is shown, so the text is sought in both ways.
+	if unescaped := unitEscape.ReplaceAllStringFunc(text, unescapeInvisible); unescaped != text {
+		t.shown.unescaped = newShownText(unescaped)
 	}
 	return t, nil
 }
 
-func isSpace(b byte) bool { return b == ' ' || b == '\n' || b == '\t' || b == '\r' }
+func newShownText(text string) *Text {
+	t := newText(text, shownLetterOf)
+	t.shown = &shown{layout: layoutOf(text)}
+	return t
+}
 
-func isPunctuation(b byte) bool { return strings.IndexByte("{}[],:", b) >= 0 }
+func shownLetterOf(r rune) letter {
+	switch r {
+	case utf8.RuneError:
+		return letter{r, r, r, invalidByte}
+	case shownLineBreak:
+		return letter{r, r, r, '\n'}
+	}
+	return letterOf(r)
+}
 
-// layoutAt returns the length of the white space that begins at i, if it touches the punctuation of JSON, and else 0.
-// i is above 0.
-func layoutAt(data []byte, i int) int {
-	if isSpace(data[i-1]) {
-		return 0
+var unitEscape = regexp.MustCompile(`\\u[0-9a-f]{4}`)
+
+// unescapeInvisible returns the character of an escape that the page may have written, and any other escape unchanged.
+func unescapeInvisible(escape string) string {
+	r, _ := escapedUnit([]byte(escape))
+	if unicode.IsPrint(r) || utf16.IsSurrogate(r) {
+		return escape
 	}
-	end := i
-	for end < len(data) && isSpace(data[end]) {
-		end++
-	}
-	if end > i && end < len(data) && (isPunctuation(data[i-1]) || isPunctuation(data[end])) {
-		return end - i
-	}
-	return 0
+	return string(r)
 }
 
 // searchesHeaders reports whether the text is sought in headers too. t may be nil.
-func (t *Text) searchesHeaders() bool { return t != nil && t.isShown }
+func (t *Text) searchesHeaders() bool { return t != nil && t.shown != nil }
 
-// partWith returns the name and the bytes of the first part of a record that has the text. The name is empty if no part
-// has the text.
-func (t *Text) partWith(r *record.Record) (name string, data []byte) {
-	switch {
-	case t.In(r.Key):
-		return "key", r.Key
-	case t.In(r.Value):
-		return "value", r.Value
-	case !t.searchesHeaders():
-		return "", nil
+// match is a place in a part of a record. Its zero value means that the record lacks the text.
+type match struct {
+	part string // part is "key", "value" or "header".
+	data []byte
+	// start is known only if text is nil. Otherwise begin seeks the start, because only an Excerpt needs that work.
+	start, end int
+	text       *Text
+}
+
+func (m match) begin() int {
+	if m.text == nil {
+		return m.start
 	}
-	for _, h := range r.Headers {
-		data = append(data[:0], h.Key...)
-		data = append(data, ": "...)
-		data = append(data, h.Value...)
-		if t.In(data) {
-			return "header", data
+	hasText := func(length int) bool { return m.text.In(m.data[m.end-length : m.end]) }
+	return m.end - sort.Search(min(m.end, maxMatchBytes), hasText)
+}
+
+// matchIn returns the first match in a record.
+func (t *Text) matchIn(r *record.Record) match {
+	if end := t.endIn(r.Key); end > 0 {
+		return match{part: "key", data: r.Key, end: end, text: t}
+	}
+	if end := t.endIn(r.Value); end > 0 {
+		return match{part: "value", data: r.Value, end: end, text: t}
+	}
+	if t.shown == nil {
+		return match{}
+	}
+	if l := t.shown.layout; l != nil && l.mayShow(r.Value) && json.Valid(r.Value) {
+		if start, end := t.rangeInLayout(r.Value); end > 0 {
+			return match{part: "value", data: r.Value, start: start, end: end}
 		}
 	}
-	return "", nil
+	var line []byte
+	for _, h := range r.Headers {
+		line = append(line[:0], h.Key...)
+		line = append(line, ": "...)
+		line = append(line, h.Value...)
+		if end := t.endIn(line); end > 0 {
+			return match{part: "header", data: line, end: end, text: t}
+		}
+	}
+	if t.shown.unescaped != nil {
+		return t.shown.unescaped.matchIn(r)
+	}
+	return match{}
 }
 
 // Excerpt is a match with the text around it. An ellipsis stands for more text.
@@ -103,12 +142,11 @@ type Excerpt struct {
 
 // Excerpt returns the first match in a record, or the zero value if there is none.
 func (t *Text) Excerpt(r *record.Record) Excerpt {
-	part, data := t.partWith(r)
-	end := t.endIn(data)
-	start := end - sort.Search(min(end, maxMatchBytes), func(n int) bool { return t.In(data[end-n : end]) })
+	m := t.matchIn(r)
+	data, start, end := m.data, m.begin(), m.end
 	from := runeStart(data, max(start-contextBytes, 0))
 	to := max(runeStart(data, min(end+contextBytes, len(data))), end)
-	e := Excerpt{part, string(data[from:start]), string(data[start:end]), string(data[end:to])}
+	e := Excerpt{m.part, string(data[from:start]), string(data[start:end]), string(data[end:to])}
 	if from > 0 {
 		e.Before = "…" + e.Before
 	}

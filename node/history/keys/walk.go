@@ -65,6 +65,9 @@ type Query struct {
 	Filter string
 	// Contains, if set, selects the records that have a text in their key or in their value.
 	Contains *Text
+	// Cut, if above 0, is how many bytes are read of a value that is too large to decompress. Without Cut, the record
+	// is skipped.
+	Cut int
 	// Headers asks for the headers of the records, which costs allocations.
 	Headers bool
 	// StoredTime leaves the timestamps as they are stored. Otherwise those of a clock that was not set are corrected.
@@ -81,16 +84,14 @@ func IsUncertain(start wire.OffsetsResponse, to int64) bool {
 }
 
 func (q *Query) selects(r *record.Record) bool {
-	inRange := (q.From == 0 || r.Timestamp >= q.From) && (q.To == 0 || r.Timestamp < q.To)
 	// The key comes before the text, so the time of a search says nothing about the values that a user may not read.
-	if !inRange || (q.Match != nil && !q.Match(r.Key)) {
-		return false
-	}
-	if q.Contains == nil {
-		return true
-	}
-	part, _ := q.Contains.partWith(r)
-	return part != ""
+	return q.covers(r) && (q.Contains == nil || q.Contains.matchIn(r).end > 0)
+}
+
+// covers reports whether the query selects the time and the key of a record.
+func (q *Query) covers(r *record.Record) bool {
+	inRange := (q.From == 0 || r.Timestamp >= q.From) && (q.To == 0 || r.Timestamp < q.To)
+	return inRange && (q.Match == nil || q.Match(r.Key))
 }
 
 // Walk is a position in the offsets [Next, End) of a partition. The caller may change both between steps.
@@ -105,6 +106,8 @@ type Walk struct {
 	OnDeleted func(from, next record.Offset)
 	// Epoch is the leader epoch of the record that is being visited.
 	Epoch record.Epoch
+	// cutBytes is how much Query.Cut has taken off the value of the record that is being visited.
+	cutBytes int64
 	// Times, if set, learns the times of the batches, and lets the walk pass over those before Query.From. It
 	// cannot be combined with Query.Filter.
 	Times *TimeMap
@@ -302,18 +305,19 @@ func (k *Walk) batch(b record.Batch, r *record.Record, visit func(*record.Record
 // scan is batch for any batch, from k.Next on. It is slower.
 func (k *Walk) scan(b record.Batch, r *record.Record, visit func(*record.Record) bool) bool {
 	k.headers = nil
-	for s, err := range b.Scan(record.ScanOptions{From: k.Next, MaxRecord: max(maxUnpacked, len(b))}) {
+	defer func() { k.cutBytes = 0 }()
+	for s, err := range b.Scan(record.ScanOptions{From: k.Next, MaxRecord: max(maxUnpacked, len(b)), Cut: k.Cut}) {
+		*r, k.cutBytes = s.Record, s.CutBytes
+		mayHideText := s.CutBytes > 0 && k.covers(r) && !k.selects(r)
 		switch {
 		case err != nil:
 			k.skip(max(k.Next, b.BaseOffset()), min(b.NextOffset(), k.End), err)
 			return true
-		case s.Omitted && s.Offset < k.End:
+		case (s.Omitted || mayHideText) && s.Offset < k.End:
 			k.skip(s.Offset, s.Offset+1, fmt.Errorf("%w: the record unpacks to %d bytes, and a search unpacks at most %d; "+
-				"read it by its offset", record.ErrLimit, s.Size, maxUnpacked))
-		default:
-			if *r = s.Record; !k.take(r, visit) {
-				return false
-			}
+				"read it by its offset", record.ErrLimit, s.Size+s.CutBytes, maxUnpacked))
+		case !k.take(r, visit):
+			return false
 		}
 	}
 	return true

@@ -43,6 +43,29 @@ func TestWalk_selectsByKeyAndTimeAndResumesInsideABatch(t *testing.T) {
 	}
 }
 
+func TestWalk_cutsALargeValueAndSaysThatItsRestIsNotSearched(t *testing.T) {
+	b := record.NewBuilder(record.Gzip, 2*maxUnpacked)
+	b.Append(1, []byte("cam"), slices.Concat([]byte("first"), make([]byte, maxUnpacked), []byte("last")), nil)
+	batch := b.Build()
+	for name, c := range map[string]struct {
+		query            Query
+		visited, skipped int64
+	}{
+		"without a cut":     {Query{}, 0, 1},
+		"all records":       {Query{Cut: 100}, 1, 0},
+		"a text in the cut": {Query{Cut: 100, Contains: mustText(t, "first")}, 1, 0},
+		"a text behind it":  {Query{Cut: 100, Contains: mustText(t, "last")}, 0, 1},
+		"another key":       {Query{Cut: 100, Contains: mustText(t, "last"), Match: Exactly("door")}, 0, 0},
+	} {
+		k := &Walk{Query: c.query, End: 1}
+		var visited int64
+		err := k.batches(batch, func(*record.Record) bool { visited++; return true })
+		if err != nil || visited != c.visited || k.Skipped != c.skipped {
+			t.Errorf("%s: %d visited, %d skipped, %v", name, visited, k.Skipped, err)
+		}
+	}
+}
+
 func TestWalk_allocatesNothingForARecord(t *testing.T) {
 	batch, match := hallAndYard(record.None, make([]int64, 1000)...), Filter("+/temp")
 	allocs := testing.AllocsPerRun(5, func() {
