@@ -3,13 +3,19 @@ package web
 import (
 	"context"
 	"net/http"
+	"unicode/utf8"
 
 	"edged/client"
 	"edged/record"
 )
 
-// wholeValueBytes is how much of its value a single record has.
-const wholeValueBytes = 1 << 20
+const (
+	// wholeValueBytes is how much of its value a single record has.
+	wholeValueBytes = 1 << 20
+	// cutValueBytes is how much is read of a value that is too large to decompress. The further bytes show whether
+	// wholeValueBytes ends within a character.
+	cutValueBytes = wholeValueBytes + utf8.UTFMax
+)
 
 // writeOne answers with the record at one offset, or says why there is none. The search covers only that offset, so
 // a later record never stands in for a record that is gone.
@@ -21,6 +27,11 @@ func (b *browser) writeOne(ctx context.Context, want pageRequest) {
 	}
 	if err := b.open(ctx, p, want); err != nil {
 		b.s.fail(b, b.topic, err)
+		return
+	}
+	if held := b.held[p]; held.from <= want.offset && want.offset < held.end {
+		const waits = "offset %d of partition %d waits for an open transaction"
+		refuse(b, http.StatusServiceUnavailable, waits, want.offset, p)
 		return
 	}
 	search := b.searches[0]
@@ -37,7 +48,7 @@ func (b *browser) writeOne(ctx context.Context, want pageRequest) {
 		return
 	}
 	if err != nil {
-		b.s.fail(b, b.topic, err)
+		b.s.fail(b, b.topic, silenceOf(someLeader, err))
 		return
 	}
 	refuse(b, http.StatusGone, "offset %d of partition %d %s", want.offset, p, b.whyMissing(want.offset, search.End))

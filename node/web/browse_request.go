@@ -11,15 +11,21 @@ import (
 	"edged/transport/wire"
 )
 
-// offsets has an offset for each of some partitions. As a parameter it is written 0:120,1:87.
+// offsets has an offset for each of some partitions. As a parameter it is written 0:120,1:87,2:-. The dash stands for a
+// partition in which the reader has no place yet, because the partition had no leader. A partition that the parameter
+// does not name was added later, so all its records lie behind the place.
 type offsets map[int32]record.Offset
 
-// pageRequest asks for the newest or the oldest records of a range. The range begins at the latest of from, offset and
-// time, and ends at before or with the log.
+// noPlace is written for the offset of a partition in which the reader has no place.
+const noPlace = "-"
+
+// pageRequest asks for the newest or the oldest records of a range. In each partition, the range begins at from, or
+// else at offset or time. The range ends at before, or else with the log.
 type pageRequest struct {
-	partitions   []partitionView
-	selection    keys.Selection
-	oldest       bool
+	partitions []partitionView
+	selection  keys.Selection
+	oldest     bool
+	// from and before are nil if the request lacks them.
 	from, before offsets
 	offset       record.Offset
 	hasOffset    bool
@@ -27,10 +33,36 @@ type pageRequest struct {
 	isOne        bool  // isOne is true if the range is a single offset of a single partition.
 }
 
+// isPinned reports whether the request names both ends of its range, as the address of a page does.
+func (want pageRequest) isPinned() bool { return want.from != nil && want.before != nil }
+
+// lacks reports whether a page was pinned without a partition. That page stays without the partition.
+func (want pageRequest) lacks(partition int32) bool {
+	_, hasFrom := want.from[partition]
+	_, hasBefore := want.before[partition]
+	return want.isPinned() && (!hasFrom || !hasBefore)
+}
+
+// keptPlace returns the bounds of the page in a partition that cannot be read, so that the pages on both sides go on
+// where the reader was. isKnown is false if only the partition's leader could tell the place.
+func (want pageRequest) keptPlace(partition int32) (from, before record.Offset, isKnown bool) {
+	from, hasFrom := want.from[partition]
+	before, hasBefore := want.before[partition]
+	switch {
+	case hasFrom && hasBefore:
+		return from, before, true
+	case hasFrom:
+		return from, from, true
+	case hasBefore:
+		return before, before, true
+	}
+	return want.offset, want.offset, want.oldest && want.time == wire.AtStart
+}
+
 // edge returns the offset of a partition that the reader has asked for, or has come from, or else -1.
 func (want pageRequest) edge(partition int32) record.Offset {
 	if from, isSet := want.from[partition]; isSet {
-		return max(from, want.offset)
+		return from
 	}
 	if before, isSet := want.before[partition]; isSet {
 		return before
@@ -44,7 +76,7 @@ func (want pageRequest) edge(partition int32) record.Offset {
 // pageRequest reads the parameters of a page of records.
 func (q *query) pageRequest(all []partitionView) pageRequest {
 	want := pageRequest{
-		partitions: all, oldest: q.Has("oldest"), from: q.offsets("from"), before: q.offsets("before"),
+		partitions: all, oldest: q.Has("oldest"), from: q.offsets("from", all), before: q.offsets("before", all),
 		offset: record.Offset(q.natural("offset", 0)), time: q.natural("time", wire.AtStart),
 		hasOffset: q.Get("offset") != "", selection: q.pageSelection(),
 	}
@@ -71,9 +103,13 @@ func (q *query) pageRequest(all []partitionView) pageRequest {
 // pageSelection reads the parameters that choose among the records of a range. since and until are in ms since 1970.
 func (q *query) pageSelection() keys.Selection {
 	filter := q.key()
+	text, err := keys.NewShownText(q.Get("contains"))
+	if err != nil {
+		q.refuse("the text %w", err)
+	}
 	return keys.Selection{
-		Filter: filter, Match: keys.Filter(filter), Contains: q.containsAs(keys.NewShownText),
-		From: q.natural("since", 0), To: q.natural("until", 0),
+		Filter: filter, Match: keys.Filter(filter), Contains: text,
+		From: q.natural("since", 0), To: q.natural("until", 0), Cut: cutValueBytes,
 	}
 }
 
@@ -89,6 +125,7 @@ func (q *query) recordRequest(partitions []partitionView) pageRequest {
 	return pageRequest{
 		partitions: partitions, isOne: true, time: wire.AtStart,
 		offset: offset, from: offsets{p: offset}, before: offsets{p: offset + 1},
+		selection: keys.Selection{Cut: cutValueBytes},
 	}
 }
 
@@ -105,17 +142,29 @@ func (q *query) natural(name string, unset int64) int64 {
 	return n
 }
 
-func (q *query) offsets(name string) offsets {
+// offsets reads a place in the given partitions. It returns nil if the request lacks the parameter.
+func (q *query) offsets(name string, partitions []partitionView) offsets {
+	if q.Get(name) == "" {
+		return nil
+	}
 	all := offsets{}
-	for pair := range strings.FieldsFuncSeq(q.Get(name), func(r rune) bool { return r == ',' }) {
+	for _, p := range partitions {
+		all[p.Partition] = 0
+	}
+	for i, pair := range strings.SplitN(q.Get(name), ",", maxCursorPartitions+1) {
 		first, second, _ := strings.Cut(pair, ":")
 		partition, partitionErr := strconv.ParseUint(first, 10, 31)
 		offset, offsetErr := strconv.ParseUint(second, 10, 63)
-		if partitionErr != nil || offsetErr != nil || len(all) == maxCursorPartitions {
+		isPlace := offsetErr == nil || second == noPlace
+		if partitionErr != nil || !isPlace || i == maxCursorPartitions {
 			q.invalid(name, "a list of partitions with offsets, such as 0:120,1:87")
 			return nil
 		}
-		all[int32(partition)] = record.Offset(offset)
+		if second == noPlace {
+			delete(all, int32(partition))
+		} else {
+			all[int32(partition)] = record.Offset(offset)
+		}
 	}
 	return all
 }

@@ -2,10 +2,13 @@ package web
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"slices"
 
 	"edged/node/health/lag"
 	"edged/node/health/positions"
+	"edged/node/metadata"
 	"edged/record"
 	"edged/transport/wire"
 )
@@ -46,9 +49,10 @@ func (s *Server) describeTopic(w http.ResponseWriter, r *http.Request) {
 	positions.FillBounds(r.Context(), admin, md.Topics)
 	reader := s.ReaderOf(r)
 	list := positions.Groups(r.Context(), admin, md, positions.Query{Topic: topic, Limit: maxTopicGroups, For: &reader})
+	isMissing := list.IsIncomplete || list.Omitted > 0 || s.lacksCoordinator(r.Context())
 	view := topicView{
 		ID: md.Topics[0].ID, Nodes: nodeViews(md.Nodes), Partitions: partitionViews(md),
-		Groups: []groupView{}, GroupsMissing: list.IsIncomplete || list.Omitted > 0, GroupsOmitted: list.Omitted,
+		Groups: []groupView{}, GroupsMissing: isMissing, GroupsOmitted: list.Omitted,
 	}
 	for _, g := range list.Groups {
 		if reader.MayDescribeGroup(g.Group, topic) { // The rules of a coordinator may be older than those of this node.
@@ -59,13 +63,32 @@ func (s *Server) describeTopic(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, view)
 }
 
+// lacksCoordinator reports whether there may be groups for which no node answers.
+func (s *Server) lacksCoordinator(ctx context.Context) bool {
+	md, err := s.metadataOf(ctx, metadata.GroupsTopic)
+	if err != nil {
+		return !errors.Is(err, record.ErrUnknownTopic)
+	}
+	return !allAreLed(md)
+}
+
+// allAreLed reports whether each partition has a leader that is alive, and has its majority.
+func allAreLed(md wire.Metadata) bool {
+	for _, p := range partitionViews(md) {
+		if !slices.ContainsFunc(md.Nodes, func(n wire.Node) bool { return n.ID == p.Leader && n.Alive }) {
+			return false
+		}
+	}
+	return true
+}
+
 // metadataOf returns metadata with exactly one topic.
 func (s *Server) metadataOf(ctx context.Context, topic string) (wire.Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	md, err := s.cfg.Cluster.Metadata(ctx, []string{topic})
 	if err != nil {
-		return md, err
+		return md, silenceOf("the cluster", err)
 	}
 	if len(md.Topics) != 1 {
 		return md, record.ErrUnknownTopic

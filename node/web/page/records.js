@@ -1,5 +1,5 @@
 // The records of a topic: which page of them to ask for, following the newest, and the search for a text.
-import {$, bytes, count, make, number, plain, setText, when, withCode, wrap} from "./text.js";
+import {$, button, bytes, count, escaped, make, number, plain, setText, when, withCode, wrap} from "./text.js";
 import {Poll, address, get, link, path, withTimeout} from "./address.js";
 
 // These are the node's limits for one request.
@@ -10,9 +10,13 @@ const form = $("seek"), fields = form.elements;
 
 // at is the address of the view. The page has the records from the offsets "from" up to the offsets "before", oldest
 // first. While isRunning is true, the view follows the newest records, or searches back for a text.
-let at, topicID, page = null, isRunning = false;
+let at, topicID, page = null, isRunning = false, isRemade = false;
+// noPlace has a dash for each partition. The dash stays in an address if the partition had no leader to tell an offset.
+let noPlace;
+// left is the list from which the reader has gone to a single record.
+let left;
 
-const offsets = byPartition => Object.entries(byPartition).map(pair => pair.join(":")).join();
+const offsets = byPartition => Object.entries({...noPlace, ...byPartition}).map(pair => pair.join(":")).join();
 const sum = byPartition => Object.values(byPartition).reduce((a, b) => a + b, 0);
 const ms = time => time && Math.max(1, new Date(time).getTime());
 // A field has a time of the browser's zone. The address has it in UTC, so that a link is the same for every reader.
@@ -21,25 +25,23 @@ const inZone = time => new Date(ms(time) - new Date(time).getTimezoneOffset() * 
 const isTime = field => field.type === "datetime-local";
 // A field named "contains" would hide the form's own method of that name.
 const parameterOf = field => field.name === "text" ? "contains" : field.name;
-const canSearchOn = () => !page || (page.left > 0 && page.records.length < pageSize);
+const isPinned = () => at.from && at.before;
+const canSearchOn = () => !page || (page.left > 0 && (isPinned() || page.records.length < pageSize));
 
 // range returns the parameters that choose the records of the next request.
 function range() {
   const {record, from, before, offset} = at;
-  if (page) return at.contains ? {before: offsets(page.from)} : {from: offsets(page.before)};
+  if (page) return at.contains ? {from, before: offsets(page.from)} : {from: offsets(page.before)};
   if (record || before) return {record, from, before};
-  return from ? {from, oldest: true} : {oldest: at.start, offset, time: ms(at.time)};
+  return {from, oldest: from ? true : at.start, offset, time: ms(at.time)};
 }
 
 export const records = new Poll(async signal => {
   const began = Date.now(), {partition, contains, id = topicID} = at;
   // With a key, no page has the late records from before the chosen time.
   const since = ms(at.since ?? (at.filter && at.time)), until = ms(at.until);
-  if (since > until) {
-    setText($("records-note"), "The times are swapped: From is later than To.");
-    return Infinity;
-  }
-  const chosen = {id, partition, key: at.filter, contains: contains && unescaped(contains), since, until};
+  if (since > until) return refuse("The times are swapped: From is later than To.");
+  const chosen = {id, partition, key: at.filter, contains, since, until};
   try {
     do {
       const url = "api/" + path(at.topic, "records", {...chosen, ...range()});
@@ -49,20 +51,34 @@ export const records = new Poll(async signal => {
       if (got.error) throw new Error(got.error);
       page = page ? (contains ? extended : joined)(page, got) : got;
       if (contains) isRunning = canSearchOn();
-      else if ((at.from || at.before) && !got.deleted.length) pin(); // The page's bounds lack what is deleted.
+      // Without a start or a bound, an address asks for the newest records, whichever those are.
+      if (!isRunning && (at.from || at.before || (at.start && list.length))) pin();
       draw();
     } while (contains && isRunning);
   } catch (e) {
     if (signal.aborted) return 0;
-    setText($("records-note"), `The record${at.record ? "" : "s"} cannot be read: ${e.message}.`);
-    return e.isRefusal ? Infinity : 5000;
+    const why = `The record${at.record ? "" : "s"} cannot be read: ${e.message}.`;
+    if (e.isRefusal) return refuse(why);
+    draw(why);
+    return 5000;
   }
   return isRunning ? Math.min(10000, 500 + 5 * (Date.now() - began)) : Infinity;
 });
 
-// extended adds the older records that a search has found to its page. A partition that is left out keeps its place.
-const extended = (old, got) => ({...got, before: {...got.before, ...old.before}, skipped: old.skipped + got.skipped,
-  from: {...old.from, ...got.from}, deleted: [...got.deleted, ...old.deleted], records: [...got.records, ...old.records]});
+function refuse(why) {
+  isRunning = false;
+  draw(why);
+  return Infinity;
+}
+
+// unread adds up what two answers could not read.
+const unread = (old, got) =>
+  ({skipped: old.skipped + got.skipped, first_skipped: old.first_skipped ?? got.first_skipped});
+
+// extended adds the older records that a search has found to its page. A pinned page does not return to a partition.
+const extended = (old, got) => ({...got, ...unread(old, got), before: {...got.before, ...old.before},
+  leaderless: got.leaderless || (isPinned() && old.leaderless),
+  deleted: [...got.deleted, ...old.deleted], records: [...got.records, ...old.records]});
 
 // inOrder sorts by time, but keeps the order of each partition even if a producer's clock went back.
 function inOrder(list) {
@@ -76,7 +92,7 @@ function inOrder(list) {
 
 const isBehind = (record, gap) => record.partition === gap.partition && record.offset >= gap.offset;
 
-// joined adds new records to a page, and drops as many of its oldest. A partition that is left out keeps its place.
+// joined adds new records to a page, and drops as many of its oldest.
 // "passed" counts the offsets that came between two requests, and had no room on the page.
 function joined(old, got) {
   const partitions = Object.keys(got.before), known = partitions.filter(p => p in old.before);
@@ -90,58 +106,83 @@ function joined(old, got) {
   const gone = sum(got.deleted.filter(gap => gap.partition in old.before).map(gap => gap.count));
   const passed = old.passed + Math.max(0, sum(jumps.map(p => got.from[p] - old.before[p])) - gone);
   const deleted = [...old.deleted, ...got.deleted].filter(gap => !dropped.some(r => isBehind(r, gap)));
-  return {...old, from, deleted, passed, waiting: got.waiting,
+  return {...old, ...unread(old, got), from, deleted, passed, waiting: got.waiting,
     before: {...old.before, ...got.before}, records: all,
-    older: old.older || dropped.length + got.left > 0, skipped: old.skipped + got.skipped, leaderless: got.leaderless};
+    older: old.older || dropped.length + got.left > 0, leaderless: got.leaderless};
 }
 
-function draw() {
+function draw(failure) {
   const list = page?.records ?? [];
   drawRecords(at.start ? list : [...list].reverse(), {...at, id: topicID});
-  $("older").disabled = !(at.contains ? page?.left : page?.older);
-  $("newer").disabled = !page || isRunning;
-  $("newer").hidden = !!at.contains;
+  for (const b of older) b.disabled = !page?.older;
+  for (const b of newer) Object.assign(b, {disabled: !page || isRunning, hidden: !!at.contains});
+  below.hidden = !list.length;
   $("follow").disabled = at.contains && !canSearchOn();
   $("follow").setAttribute("aria-pressed", isRunning);
   setText($("follow"), (at.contains ? ["Continue", "Stop"] : ["Follow", "Following"])[+isRunning]);
-  setText($("records-note"), page ? note() : at.contains && !isRunning ? "Stopped." : "Reading …");
+  setText($("records-note"), failure ?? (page ? note() : at.contains && !isRunning ? "Stopped." : "Reading …"));
 }
 
+// A page that was pinned without a partition stays without that partition.
+const lacking = () => page.leaderless || +at.lacks || 0;
+
 function progress() {
-  if (!page.left) return page.leaderless || page.skipped ? "Not all records were searched." : "The search is complete.";
+  const goesOn = "Older continues the search.";
+  if (!page.left) {
+    if (lacking() || page.skipped) return "Not all records were searched.";
+    return page.older ? goesOn : "The search is complete.";
+  }
   const searched = sum(page.before) - sum(page.from);
-  const end = isRunning ? " …" : canSearchOn() ? "." : "; Older continues the search.";
+  const end = isRunning ? " …" : canSearchOn() ? "." : "; " + goesOn;
   return `Searched ${number(searched)} of ${count(searched + page.left, "offset")}${end}`;
+}
+
+function whyEmpty() {
+  if (at.contains) return at.before && !page.older ? "No older record has this text." : "Nothing found.";
+  const isBehindEnd = at.offset && !at.before && !page.waiting && !page.leaderless &&
+    Object.values(page.before).every(end => end <= at.offset);
+  if (isBehindEnd) return `The log ends before offset ${at.offset}.`;
+  return at.filter ? "No record here has this key." : "There is no record here.";
 }
 
 function note() {
   if (at.record) return "";
-  const order = at.start ? "oldest" : "newest";
+  const order = at.start ? "oldest" : "newest", first = page.first_skipped;
   const paused = `The search has paused; ${page.isForward ? "Newer" : "Older"} continues it.`;
-  const noHit = at.before && !page.left ? "No older record has this text." : "Nothing found.";
-  const none = at.contains ? noHit : at.filter ? "No record here has this key." : "There is no record here.";
   return [
-    page.records.length ? `${count(page.records.length, "record")}, ${order} first.` : none,
+    isRemade && "The topic was deleted and made again.",
+    page.records.length ? `${count(page.records.length, "record")}, ${order} first.` : whyEmpty(),
     at.contains ? progress() : page.unfinished && paused,
     page.passed && `Following has passed over ${count(page.passed, "offset")}; see Older.`,
-    page.skipped && `${count(page.skipped, "record")} cannot be read.`,
+    first && `${count(page.skipped, "record")} cannot be read${at.contains ? " whole" : ""}` +
+      `${page.skipped > 1 ? ", such as" : ":"} offset ${first.offset} of partition ${first.partition}.`,
     ...page.deleted.slice(-mostGaps).map(gap =>
       `Offsets ${gap.offset} to ${gap.offset + gap.count - 1} of partition ${gap.partition} are deleted.`),
     page.deleted.length > mostGaps && "Further offsets are deleted too.",
     page.waiting && "Newer records wait for an open transaction.",
-    page.leaderless && `Left out: ${count(page.leaderless, "partition")} without a leader.`,
+    lacking() && `Left out: ${count(lacking(), "partition")} ` +
+      (page.leaderless ? "without a leader." : "that had no leader when this page was first shown."),
   ].filter(Boolean).join(" ");
+}
+
+// offerPartitions leaves the rest of the form alone, in which the user may be typing.
+export function offerPartitions(partitions) {
+  const options = partitions.map((_, p) => new Option(p, p));
+  if (partitions.length <= mostPartitions) options.unshift(new Option("All", ""));
+  else at.partition ??= "0";
+  fields.partition.replaceChildren(...options);
+  fields.partition.value = at.partition ?? "";
 }
 
 // showRecords follows the address: #view=topic&topic=readings&partition=0&start=offset&offset=120&filter=hall. A page
 // adds from and before, a search contains, and a single record its offset as record. With these, id names the topic.
 export function showRecords({id, partitions}) {
+  const topic = at?.topic;
   at = address();
+  isRemade = topic === at.topic && id !== topicID && !at.id;
   topicID = id;
-  const options = partitions.map((_, p) => new Option(p, p));
-  if (partitions.length <= mostPartitions) options.unshift(new Option("All", ""));
-  else at.partition ??= "0";
-  fields.partition.replaceChildren(...options);
+  offerPartitions(partitions);
+  noPlace = at.partition ? {[at.partition]: "-"} : partitions.map(() => "-");
   for (const field of fields) {
     const value = at[parameterOf(field)];
     field.value = (isTime(field) ? inZone(value) : value) ?? "";
@@ -149,10 +190,13 @@ export function showRecords({id, partitions}) {
   showFields();
   $("topic-parts").classList.toggle("one", !!at.record);
   $("all-records").href = link({view: "topic", topic: at.topic});
-  isRunning = !!at.contains || !(at.start || at.record || at.from || at.before);
-  page = null;
+  const back = left?.hash === location.hash && left.id === id ? left : null;
+  if (!at.record) left = null;
+  page = back?.page;
+  isRunning = !back && (!!at.contains || !(at.start || at.record || at.from || at.before));
   draw();
-  records.restart();
+  if (back) scrollTo(0, back.scrollY);
+  records.restart(back ? Infinity : 0);
   records.tick(true);
 }
 
@@ -165,7 +209,12 @@ function showFields() {
 
 // pin writes the bounds of the page into the address, so that a bookmark has these records and no others.
 function pin() {
-  history.replaceState(null, "", link({...at, id: topicID, from: offsets(page.from), before: offsets(page.before)}));
+  if (isPinned()) return;
+  // Deleted offsets stay within the bounds, so that the address names them again.
+  const from = {...page.from};
+  for (const gap of page.deleted) from[gap.partition] = Math.min(from[gap.partition], gap.offset);
+  const bounds = {from: offsets(from), before: offsets(page.before), lacks: page.leaderless || undefined};
+  history.replaceState(null, "", link({...at, id: topicID, ...bounds}));
 }
 
 function go(parts) {
@@ -182,19 +231,49 @@ function pause() {
   draw();
 }
 
+// valueOf keeps a time that the user has not changed, because the field cannot tell the repeated hours of autumn apart.
+function valueOf(field) {
+  if (!isTime(field)) return field.value;
+  const old = at[field.name];
+  return inUTC(ms(field.value) === ms(inZone(old)) ? old : field.value);
+}
+
+for (const field of fields) if (isTime(field)) field.max = "9999-12-30T00:00";
 form.onsubmit = e => {
   e.preventDefault();
   const filled = Object.fromEntries([...fields].filter(field => field.value !== "" && !field.disabled)
-    .map(field => [parameterOf(field), isTime(field) ? inUTC(field.value) : field.value]));
+    .map(field => [parameterOf(field), valueOf(field)]));
   go({view: "topic", topic: at.topic, ...filled, id: (filled.start || filled.contains) && topicID});
 };
 fields.text.oninput = showFields;
+// The field would turn a line break into a space. A phone's keyboard inserts a copied text without the event "paste".
+fields.text.onpaste = fields.text.onbeforeinput = e => {
+  const text = e.clipboardData?.getData("text") ?? e.data, field = e.target;
+  if (!text?.includes("\n")) return;
+  e.preventDefault();
+  field.setRangeText(oneLine(text.replace(/^[\r\n]+|[\r\n]+$|\r/g, "")), field.selectionStart, field.selectionEnd, "end");
+  showFields();
+};
 fields.partition.onchange = fields.start.onchange = () => {
   showFields();
   if (form.checkValidity()) form.requestSubmit();
 };
-$("older").onclick = () => go({...at, id: topicID, from: undefined, before: offsets(page.from)});
-$("newer").onclick = () => go({...at, id: topicID, from: offsets(page.before), before: undefined});
+
+// turner returns a button that turns the page, and a copy of that button for the end of the list.
+function turner(above, bounds) {
+  const copy = button(above.textContent, {}, "control");
+  above.onclick = () => go({...at, id: topicID, from: undefined, before: undefined, lacks: undefined, ...bounds()});
+  copy.onclick = () => {
+    above.onclick();
+    above.closest(".bar").scrollIntoView();
+  };
+  return [above, copy];
+}
+const older = turner($("older"), () => ({before: offsets(page.from)}));
+const newer = turner($("newer"), () => ({from: offsets(page.before)}));
+const below = make("div", undefined, "bar");
+below.append(wrap("div", older[1], " ", newer[1]));
+$("records").after(below);
 $("follow").onclick = () => {
   if (isRunning) return pause();
   if (at.contains) {
@@ -226,10 +305,9 @@ function drawRecords(records, at) {
 
 // Control characters and overrides of the direction would hide or reorder text, so they are written as escapes.
 const invisible = /[\0-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g;
-const escaped = letter => "\\u" + letter.charCodeAt(0).toString(16).padStart(4, "0");
-// unescaped undoes that in a text that is copied into the search.
-const unescaped = text => text.replace(/\\u([0-9a-f]{4})/g, (escape, code) =>
-  String.fromCharCode(parseInt(code, 16)).match(invisible)?.[0] ?? escape);
+// A browser copies a no-break space as a plain space. The node's search undoes these escapes, and the sign of oneLine.
+const visible = text => text.replace(invisible, escaped).replaceAll("\xa0", escaped);
+const oneLine = text => text.replaceAll("\n", "⏎");
 
 // asText returns the text of a value that has only a few bytes that are not UTF-8, as a text in Latin-1 has.
 function asText(value) {
@@ -241,14 +319,14 @@ function asText(value) {
 
 // marked returns the part of a record in which a search has found its text. A dot stands for a control character.
 function marked({before, match, after}) {
-  const dotted = text => text.replace(invisible, "·");
+  const dotted = text => oneLine(text).replace(invisible, "·");
   return wrap("bdi", dotted(before), make("mark", dotted(match)), dotted(after));
 }
 
 function content(value, most, absent = "null") {
   if (value === null || value === "") return make("em", value === null ? absent : "empty", "soft");
-  const text = asText(value) ?? plain(value);
-  return make("bdi", text.slice(0, most).replace(invisible, escaped) + (text.length > most ? " …" : ""));
+  const text = asText(value) ?? plain(value), start = visible(text.slice(0, most)) + (text.length > most ? " …" : "");
+  return make("bdi", most === lineLetters ? oneLine(start) : start);
 }
 
 const header = (h, most) => wrap("span", content(h.key, most), ": ", content(h.value, most));
@@ -264,6 +342,7 @@ function rowOf(r, {topic, id, record}) {
   const place = {id, partition: r.partition, record: r.offset};
   const body = make("div"), a = make("a", "Link to this record");
   a.href = link({view: "topic", topic, ...place});
+  a.onclick = () => { left = {hash: location.hash, id, page, scrollY} };
   e.append(body);
   e.open = record !== undefined;
   e.ontoggle = async () => {
@@ -280,7 +359,8 @@ function rowOf(r, {topic, id, record}) {
   return e;
 }
 
-// indented changes only the space between the tokens of JSON, because parsed numbers lose digits.
+// indented changes only the space between the tokens of JSON, because parsed numbers lose digits. The node's search
+// lays out JSON in the same way.
 function indented(text) {
   if (typeof text !== "string") return text;
   try { JSON.parse(text) } catch { return text }
@@ -290,7 +370,7 @@ function indented(text) {
     if (token === "{" || token === "[") return token + line(1);
     if (token === "}" || token === "]") return line(-1) + token;
     if (token === ",") return token + line(0);
-    return token === ":" ? ": " : token.trim();
+    return token === ":" ? ": " : token[0] === '"' ? token : token.replace(/\s/g, "");
   });
 }
 

@@ -6,9 +6,10 @@ const directionMarks = /[\u061c\u200e\u200f\u2029\u202a-\u202e\u2066-\u2069]/g;
 const rightToLeft = "[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]";
 const rightToLeftWords = new RegExp(`(${rightToLeft}+(?:[ _-]+${rightToLeft}+)*)`, "u");
 
+export const escaped = letter => "\\u" + letter.charCodeAt(0).toString(16).padStart(4, "0");
+
 // unmarked writes the marks of direction as escapes. Tooltips, titles and options need it, because they bypass make.
-export const unmarked = text =>
-  String(text ?? "").replace(directionMarks, mark => "\\u" + mark.charCodeAt(0).toString(16).padStart(4, "0"));
+export const unmarked = text => String(text ?? "").replace(directionMarks, escaped);
 
 // nodesOf returns the content that shows a text in the element e. Words in Hebrew or Arabic would pull the numbers
 // beside them to their left, so each phrase is isolated. A bdi holds a single name, and is isolated as a whole.

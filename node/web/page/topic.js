@@ -3,7 +3,7 @@ import {$, bytes, count, lagOf, make, moreGroups, number, retention, row, setChi
   wrap} from "./text.js";
 import {Poll, get, link, topicLink, withTimeout} from "./address.js";
 import {colourOf, hasLeader, nameOf, stateOf, symbol, trouble} from "./replicas.js";
-import {records, showRecords} from "./records.js";
+import {offerPartitions, records, showRecords} from "./records.js";
 
 const firstRows = 8, moreRows = 100;
 let at = null, topic = null, cluster = null, mostRows = firstRows;
@@ -23,8 +23,8 @@ const poll = new Poll(async signal => {
   }
   setText($("topic-failure"), "");
   draw();
-  const isSame = before?.id === topic.id && before.partitions.length === topic.partitions.length;
-  if (!isSame) showRecords(topic);
+  if (before?.id !== topic.id) showRecords(topic);
+  else if (before.partitions.length !== topic.partitions.length) offerPartitions(topic.partitions);
   if (!before && at.id && !at.record) $("h-records").scrollIntoView();
   return Math.min(10000, 1500 + 5 * (Date.now() - began));
 });
@@ -81,9 +81,10 @@ function drawFacts() {
   const t = cluster?.topics.find(t => t.name === at.topic), line = cluster?.retention?.find(l => l.topic === at.topic);
   const facts = {Partitions: number(topic.partitions.length)};
   if (t) {
-    const isKnown = topic.partitions.some(p => p.log_end >= 0);
+    const known = topic.partitions.filter(p => p.log_end >= 0).length;
+    const rest = known < topic.partitions.length ? "+?" : "";
     // Compaction and transactions leave offsets without a record, and no node counts those.
-    facts.Offsets = isKnown ? number(t.records) : "–";
+    facts.Offsets = known ? number(t.records) + rest : "–";
     Object.assign(facts, {Size: bytes(t.bytes), Retention: retention(t)});
   }
   setChildren($("facts"), Object.entries(facts).map(([name, text]) => wrap("div", make("dt", name), make("dd", text))));
