@@ -67,5 +67,6 @@ func (b *browser) whyMissing(offset, end record.Offset) string {
 		// The answer must not tell whether a hidden key has a record here.
 		return "has no record that your user may read; the record is gone, or its key is not allowed"
 	}
-	return "has no record; compaction has removed the record, a restore lacks it, or it was never committed"
+	return "has no record; compaction has removed the record, a restore or a power cut has lost it, " +
+		"or it was never committed"
 }

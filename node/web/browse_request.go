@@ -142,7 +142,7 @@ func (q *query) natural(name string, unset int64) int64 {
 	return n
 }
 
-// offsets reads a place in the given partitions. It returns nil if the request lacks the parameter.
+// offsets reads a place in the given partitions. The result is nil if the request lacks the parameter.
 func (q *query) offsets(name string, partitions []partitionView) offsets {
 	if q.Get(name) == "" {
 		return nil

@@ -37,7 +37,7 @@ func (b *browser) visit(url string) {
 	b.open(url)
 }
 
-// searchCopyOf copies the text of an element, pastes it into the field Text of the whole topic, and presses Enter.
+// searchCopyOf pastes the text of an element into the field Text of the whole topic, and presses Enter.
 func (p topicPage) searchCopyOf(element string) {
 	p.t.Helper()
 	p.equals(element+" !== undefined", "true")

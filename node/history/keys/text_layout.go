@@ -71,7 +71,7 @@ func (t *Text) rangeInLayout(value []byte) (start, end int) {
 	return 0, 0
 }
 
-// characters yields what the page shows of valid JSON. It builds no text, which could be many times as large.
+// characters yields what the page shows of valid JSON. The whole text could be many times as large.
 func (l *layout) characters(value []byte, decode runeDecoder) iter.Seq2[rune, byteRange] {
 	return func(yield func(rune, byteRange) bool) {
 		depth := 0
@@ -106,7 +106,7 @@ func isCloser(b byte) bool { return b == '}' || b == ']' }
 
 var deepestLine = "\n" + strings.Repeat(indentation, maxIndentedDepth)
 
-// spaceBetween returns the white space between two tokens, of which it gets the first bytes.
+// spaceBetween returns the white space between two tokens, which begin with previous and next.
 func (l *layout) spaceBetween(previous, next byte, depth int) string {
 	// An empty object or array stays on its line.
 	beginsLine := previous == ',' || isOpener(previous) != isCloser(next)

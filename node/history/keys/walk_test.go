@@ -54,7 +54,7 @@ func TestWalk_cutsALargeValueAndSaysThatItsRestIsNotSearched(t *testing.T) {
 		"without a cut":     {Query{}, 0, 1},
 		"all records":       {Query{Cut: 100}, 1, 0},
 		"a text in the cut": {Query{Cut: 100, Contains: mustText(t, "first")}, 1, 0},
-		"a text behind it":  {Query{Cut: 100, Contains: mustText(t, "last")}, 0, 1},
+		"a later text":      {Query{Cut: 100, Contains: mustText(t, "last")}, 0, 1},
 		"another key":       {Query{Cut: 100, Contains: mustText(t, "last"), Match: Exactly("door")}, 0, 0},
 	} {
 		k := &Walk{Query: c.query, End: 1}

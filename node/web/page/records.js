@@ -251,7 +251,8 @@ fields.text.onpaste = fields.text.onbeforeinput = e => {
   const text = e.clipboardData?.getData("text") ?? e.data, field = e.target;
   if (!text?.includes("\n")) return;
   e.preventDefault();
-  field.setRangeText(oneLine(text.replace(/^[\r\n]+|[\r\n]+$|\r/g, "")), field.selectionStart, field.selectionEnd, "end");
+  const lines = text.replace(/^[\r\n]+|[\r\n]+$|\r/g, "");
+  field.setRangeText(oneLine(lines), field.selectionStart, field.selectionEnd, "end");
   showFields();
 };
 fields.partition.onchange = fields.start.onchange = () => {
