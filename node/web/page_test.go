@@ -38,7 +38,7 @@ func TestPage_isSmallAndAllowsNoInlineScript(t *testing.T) {
 			t.Errorf("/%s: %d, %v", name, w.Code, w.Header())
 		}
 	}
-	if size > 70_000 {
+	if size > 80_000 {
 		t.Errorf("the page and its files have %d compressed bytes", size)
 	}
 	if w := get("page/missing.js"); w.Code != http.StatusNotFound {

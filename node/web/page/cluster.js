@@ -88,7 +88,7 @@ function topics(c) {
     const busy = new Set([...list].sort((a, b) => b.end - a.end).slice(0, most));
     list = list.filter(t => busy.has(t));
   }
-  $("finder").hidden = c.topics.length <= most;
+  $("finder").hidden = c.topics.length <= most && !$("find").value;
   $("shown").hidden = found > 0 && list.length === found;
   const which = c.hasOnlyNames ? "The first " + most : "The " + most + " with the most records,";
   $("shown").textContent = !found ? "No topic is found." : which + " of " + found + ". Find others by name.";
