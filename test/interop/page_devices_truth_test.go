@@ -31,8 +31,8 @@ func storeEach(t *testing.T, c *cluster, longest, every time.Duration, each func
 	}
 }
 
-// visit loads the page of a cluster's first node again, with an address.
-func (b *browser) visit(c *cluster, address string) {
+// visitNode loads the page of a cluster's first node again, with an address.
+func (b *browser) visitNode(c *cluster, address string) {
 	b.t.Helper()
 	b.open("about:blank")
 	b.open("http://" + c.nodes[0].addr.HTTP + "/#" + address)
@@ -59,7 +59,7 @@ func TestPage_storedMessagesHaveThoseWithoutANumber(t *testing.T) {
 	storeAt(t, c, 50*time.Hour, "lab/gone", "21.7")
 	storeAt(t, c, 0, "lab/gone", "sensor error", "lab/button", "single")
 	for key, wants := range map[string][]string{"cold": {"start", "4.5", "door left open"}, "gone": {"sensor error"}} {
-		b.visit(c, "topic=mqtt&key=lab/"+key)
+		b.visitNode(c, "topic=mqtt&key=lab/"+key)
 		b.shows("#period", "–")
 		file := b.fileBehind("#csv :last-child")
 		for _, want := range wants {
@@ -70,11 +70,11 @@ func TestPage_storedMessagesHaveThoseWithoutANumber(t *testing.T) {
 	}
 
 	t.Log("A topic with only words says so.")
-	b.visit(c, "topic=mqtt&key=lab/button")
+	b.visitNode(c, "topic=mqtt&key=lab/button")
 	b.shows("#key-note", "The messages of this range have no number to draw.")
 
 	t.Log("The keys of a wildcard have a file, and a wildcard minds the letter case.")
-	b.visit(c, "topic=mqtt&find=lab/%2B")
+	b.visitNode(c, "topic=mqtt&find=lab/%2B")
 	if file := b.fileBehind("#keys-note a"); strings.Count(file, "lab/") != len(cold)+4 {
 		t.Errorf("the file of the wildcard is:\n%s", file)
 	}
@@ -87,7 +87,7 @@ func TestPage_aMeanInTheCSVWaitsForAReading(t *testing.T) {
 	c := startWithLogTopic(t)
 	storeAt(t, c, 2*time.Second, "boiler", "10")
 	storeAt(t, c, 0, "boiler", "90")
-	b.visit(c, "topic=mqtt&key=boiler&range=year")
+	b.visitNode(c, "topic=mqtt&key=boiler&range=year")
 	const months = `#csv [href*="step=month"]`
 	first := b.fileBehind(months)
 	b.do(`window.waited = false; setTimeout(() => waited = true, 500)`) // Time passes without a reading.
@@ -128,7 +128,7 @@ func TestPage_aShellysPowerIsDrawnAsStepsInEachRange(t *testing.T) {
 		return pairs
 	})
 	open := func(plug, span string) {
-		b.visit(c, "topic=mqtt&key="+plug+"/events/rpc&device="+plug+"&range="+span)
+		b.visitNode(c, "topic=mqtt&key="+plug+"/events/rpc&device="+plug+"&range="+span)
 	}
 	reads := func(hoursAgo float64, want string) {
 		t.Helper()
@@ -162,7 +162,7 @@ func TestPage_aShellysPowerIsDrawnAsStepsInEachRange(t *testing.T) {
 	open("shelly-gone", "day")
 	b.shows("#key-note", "No readings in this range.")
 	future := time.Now().AddDate(0, 0, 3).Format(time.DateOnly)
-	b.visit(c, "topic=mqtt&key=shelly-heater/events/rpc&from="+future+"&to="+future)
+	b.visitNode(c, "topic=mqtt&key=shelly-heater/events/rpc&from="+future+"&to="+future)
 	b.shows("#key-note", "No readings in this range.")
 }
 
@@ -178,11 +178,11 @@ func TestPage_onlyAMeterHasAUseEachDay(t *testing.T) {
 			"shellies/plug/relay/0/energy", fmt.Sprint(600 * n),
 		}
 	})
-	b.visit(c, "topic=mqtt&key=tele/fridge/SENSOR&range=week")
+	b.visitNode(c, "topic=mqtt&key=tele/fridge/SENSOR&range=week")
 	b.equals(textsOf(".as-use figcaption bdi"), "ENERGY.Total, use each day")
 
 	t.Log("A Shelly of the first generation counts watt-minutes.")
-	b.visit(c, "view=devices")
+	b.visitNode(c, "view=devices")
 	b.equals(textsOf(tileOf("shellies/plug")+" p a"), "onrelay|12 Wpower|1.200 kWhenergy")
 	b.click(tileOf("shellies/plug") + " h3 a")
 	b.click(`#ranges a[href$="week"]`)
@@ -196,7 +196,7 @@ func TestPage_aNewDeviceIsNotCalledWatchedAndItsRowSaysWhyAndWhere(t *testing.T)
 	storeAt(t, c, 30*time.Hour, "old/status", "online", "old/temperature", "4")
 	storeAt(t, c, time.Minute, "new/status", "online", "new/temperature", "5", "tank", `{"level":5}`)
 	storeAt(t, c, 0, "tank", `{"level":null}`)
-	b.visit(c, "view=devices")
+	b.visitNode(c, "view=devices")
 	b.equals(countOf(tileOf("old")+" .eye"), "1")
 	b.shows(tileOf("new"), "5")
 	b.equals(countOf(tileOf("new")+" .eye"), "0")
@@ -225,7 +225,7 @@ func TestPage_aHubSaysWhatIsDeadAndWhere(t *testing.T) {
 	}
 	storeAt(t, c, 0, fridge, `{"temperature":4}`,
 		"from/shop6/bridge/health", fmt.Sprintf(health, 1, `"Milk fridge"`, `"zigbee2mqtt/0x00158d0001"`))
-	b.visit(c, "view=devices")
+	b.visitNode(c, "view=devices")
 	b.do(`fetch("devices?id=` + fridge + `", {method: "PATCH", headers: {"Content-Type": "application/json"},
 		body: '{"room":"Store room"}'})`)
 	b.shows("#sentence", "1 device is dead: Milk fridge at shop6.")
@@ -236,7 +236,7 @@ func TestPage_aHubSaysWhatIsDeadAndWhere(t *testing.T) {
 	b.fill("#find-device", "milk")
 	b.equals(textsOf("#lists h3 a"), "Milk fridge")
 
-	b.visit(c, "topic=mqtt&key=from/shop6/bridge/health&device=from/shop6/bridge")
+	b.visitNode(c, "topic=mqtt&key=from/shop6/bridge/health&device=from/shop6/bridge")
 	b.shows("#key-facts", "1 dead device: Milk fridge.")
 	b.fitsAndPicture("shop")
 }
@@ -250,7 +250,7 @@ func TestPage_theSensorsOfOneTopicHaveTheirOwnNamesChartsAndMessages(t *testing.
 		"tele/hub/SENSOR", fmt.Sprintf(zigbee, "0xB2A2", "Hall", `"Temperature":21.5`),
 		"tele/hub/SENSOR", fmt.Sprintf(zigbee, "0x662E", "Back door", `"Contact":1`),
 		"msh/json", fmt.Sprintf(packet, 1111, 1, 17, 2222), "msh/json", fmt.Sprintf(packet, 2222, 2, 28, 1111))
-	b.visit(c, "view=devices")
+	b.visitNode(c, "view=devices")
 	b.shows(tileOf("tele/hub/SENSOR/0x662E"), "Back door", "Contact")
 	b.shows(tileOf("tele/hub/SENSOR/0xB2A2"), "Hall", "21.5")
 	b.click(tileOf("tele/hub/SENSOR/0xB2A2") + " h3 a")

@@ -124,6 +124,7 @@ func TestPage_turningNeitherRepeatsNorSkipsWhileAPartitionIsAway(t *testing.T) {
 	away.kill()
 	p.equals(countOf("#partitions .bad"), "1")
 	p.shows("#facts", "Offsets 170+?")
+	p.equals(`document.querySelector("#topics").textContent.includes("170+?")`, "true")
 	p.showsAgain(kept, slices.DeleteFunc(slices.Clone(second), func(place string) bool { return place[0] == '0' }))
 	p.shows(recordsNote, "Left out: 1 partition without a leader.")
 	begin(true)

@@ -93,13 +93,13 @@ function topics(c) {
   const which = c.hasOnlyNames ? "The first " + most : "The " + most + " with the most records,";
   $("shown").textContent = !found ? "No topic is found." : which + " of " + found + ". Find others by name.";
   $("topic-list").classList.toggle("names", !!c.hasOnlyNames);
-  const seconds = before ? (c.at - before.at) / 1000 : 0, ends = new Map(before ? before.topics.map(t => [t.name, t.end]) : []);
+  const seconds = before ? (c.at - before.at) / 1000 : 0, ends = new Map(before ? before.topics.filter(t => !t.incomplete).map(t => [t.name, t.end]) : []);
   fill($("topics"), list, t => {
     const td = make("td", undefined, "name");
     td.append(topicLink(t.name));
     if (c.hasOnlyNames) return [td];
-    const rate = seconds && ends.has(t.name) ? Math.max(0, (t.end - ends.get(t.name)) / seconds) : -1;
-    return [td, make("td", number(t.records), "n wide"), make("td", rate < 0 ? "–" : number(Math.round(rate)), "n wide"),
+    const rate = seconds && ends.has(t.name) && !t.incomplete ? Math.max(0, (t.end - ends.get(t.name)) / seconds) : -1;
+    return [td, make("td", number(t.records) + (t.incomplete ? "+?" : ""), "n wide"), make("td", rate < 0 ? "–" : number(Math.round(rate)), "n wide"),
       make("td", number(t.partitions), "n wide"), make("td", bytes(t.bytes ?? -1), "n"), oldest(t), make("td", retention(t), "n")];
   });
 }
