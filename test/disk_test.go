@@ -233,8 +233,8 @@ func TestDiskFullAtOnce_livesAndResumes(t *testing.T) {
 	}
 }
 
-// With retention-percent a node never fills its disk: the oldest records go, whatever their topic.
-func TestRetentionPercent_theOldestOfAllTopicsGo(t *testing.T) {
+// With retention-percent a node never fills its disk: the largest topic loses its oldest records.
+func TestRetentionPercent_cutsTheLargestTopicAndSparesAnOlderOne(t *testing.T) {
 	notInShort(t)
 	t.Parallel()
 	if !inOwnNamespaces(t) {
@@ -271,7 +271,7 @@ func TestRetentionPercent_theOldestOfAllTopicsGo(t *testing.T) {
 		}
 		return nil
 	})
-	if messages, start := readPartition(t, cl, "old", 0); len(messages) > 0 || start < 9_900 {
+	if messages, start := readPartition(t, cl, "old", 0); len(messages) != 10_000 || start != 0 {
 		t.Errorf("the topic that was written first begins at %d and has %d records", start, len(messages))
 	}
 	messages, start := readPartition(t, cl, "new", 0)

@@ -243,11 +243,11 @@ func TestLock_aSingleNodeAndItsBackup(t *testing.T) {
 	makeBridge(t)
 	a, b := newLockBox(t, "a", "10.77.0.11"), newLockBox(t, "b", "10.77.0.12")
 
-	// A script that pairs each device with --tls leaves HTTP as it was. The way back opens the ports of both nodes.
+	// A script that pairs each device with --tls closes HTTP too. The way back opens the ports of both nodes.
 	b.do(a.pair("--tls")...)
 	mustSay(t, a.do("pair", "--tls"), "`edgectl cert require tls` closes that too")
-	if err := a.servesPage("", "", nil); err != nil || b.fromOutside() == nil {
-		t.Errorf("pair --tls has closed HTTP, or has left the native port open: %v", err)
+	if err := a.servesPage("", "", nil); err == nil || b.fromOutside() == nil {
+		t.Errorf("pair --tls has left HTTP or the native port open: %v", err)
 	}
 	a.do("cert", "require", "none")
 	if err := errors.Join(a.fromOutside(), b.fromOutside()); err != nil {

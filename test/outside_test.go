@@ -159,7 +159,7 @@ func TestDiskFull_aFastWriterDoesNotFillAFollower(t *testing.T) {
 	c.createTopic("t", 12, nil)
 	ctl{nodes: c.nodes[:1]}.must(t, "--timeout", "25s", "bench", "produce", "t", "--records", "600", "--size", "200000")
 
-	const stopped = "stops copying"
+	const stopped = "this node stores no more of it"
 	eventually(t, "the status says so", func() error {
 		out, _, _ := ctl{nodes: []*node{small}}.run(t, "status")
 		return lacks(strings.Join(strings.Fields(out), " "), stopped)
