@@ -16,7 +16,8 @@ func TestGreet_commandsCallTheEdgectlBesideThisProgram(t *testing.T) {
 		{"/my pi's/edged", "[::1]:7400", `'/my pi'\''s/edgectl' topic create readings`, `date | '/my pi'\''s/edgectl' produce readings`},
 	} {
 		var out strings.Builder
-		greet(&out, c.program, "data", wiring.Addrs{Native: c.native, Kafka: "127.0.0.1:9092", HTTP: "127.0.0.1:7480"}, false)
+		addrs := wiring.Addrs{Native: c.native, Kafka: "127.0.0.1:9092", HTTP: "127.0.0.1:7480"}
+		greet(&out, c.program, "data", addrs, false)
 		if !strings.Contains(out.String(), "\n  "+c.first+"\n  "+c.second+"\n") {
 			t.Errorf("%s at %s does not print %s:\n%s", c.program, c.native, c.first, &out)
 		}

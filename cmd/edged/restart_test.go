@@ -27,7 +27,8 @@ func TestRestarted(t *testing.T) {
 			}
 		}
 		err := runWithReopen(t.Context(), &running, status, func(context.Context) error {
-			if at = append(at, time.Since(began)); running.Swap(&wiring.Node{}) != nil || waits != len(at)-1 {
+			at = append(at, time.Since(began))
+			if running.Swap(&wiring.Node{}) != nil || waits != len(at)-1 {
 				t.Errorf("before life %d a node that had ended was taken for running, or %d times the disk was waited for", len(at), waits)
 			}
 			switch len(at) {

@@ -33,7 +33,9 @@ func oldSession(id string, filters ...string) wire.ImportedSession {
 }
 
 // imports returns a letter for each entry: stored, exists or refused.
-func imports(t *testing.T, n *wiring.Node, retained []wire.ImportedMessage, sessions ...wire.ImportedSession) (letters string) {
+func imports(
+	t *testing.T, n *wiring.Node, retained []wire.ImportedMessage, sessions ...wire.ImportedSession,
+) (letters string) {
 	t.Helper()
 	done, err := nativeClient(t, n).Admin().ImportMQTT(t.Context(), retained, sessions)
 	must(t, err)

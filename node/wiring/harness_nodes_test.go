@@ -61,7 +61,8 @@ func restartAlone(t *testing.T, dir string) []*testNode {
 func startRuled(t *testing.T, change func(*Config, *Options)) ruled {
 	t.Helper()
 	n := ruled{startNodeWith(t, t.TempDir(), func(c *Config, o *Options) {
-		if c.KafkaGroupDelay = 0; change != nil {
+		c.KafkaGroupDelay = 0
+		if change != nil {
 			change(c, o)
 		}
 	}, 1), t}

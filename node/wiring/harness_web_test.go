@@ -48,7 +48,7 @@ func ask(t *testing.T, n *testNode, method, path, body string, header ...string)
 		t.Error(err)
 		return 0, nil, ""
 	}
-	defer resp.Body.Close()
+	defer func() { _ = resp.Body.Close() }()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Error(err)
