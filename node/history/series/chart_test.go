@@ -3,6 +3,7 @@ package series
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -79,7 +80,7 @@ func TestTally_staysBoundedAndKeepsTheFrequent(t *testing.T) {
 }
 
 func TestChart_findsAFrequentKeyAmongThousands(t *testing.T) {
-	const keys, rounds = 2000, 30
+	const keys, rounds = 6000, 30
 	fill := func(chosen map[seriesID]int64) *Chart {
 		c := newChart(Query{From: hour, To: 2 * hour, Points: 10, MaxBytes: 1 << 30, chosen: chosen}, false)
 		for i := range keys * rounds {
@@ -93,7 +94,21 @@ func TestChart_findsAFrequentKeyAmongThousands(t *testing.T) {
 	}
 	c := fill(fill(nil).better())
 	i := slices.IndexFunc(c.Series, func(s *Series) bool { return s.Key == "plant/busy" })
-	if len(c.Series) != MaxSeries || i < 0 || c.Series[i].total().Count != 87 || !c.crowded {
+	if len(c.Series) != MaxSeries || i < 0 || c.Series[i].total().Count != 86 || !c.crowded {
 		t.Errorf("the chart has %d series, and the frequent key is at %d", len(c.Series), i)
+	}
+}
+
+func TestChart_countsExactlyWhileItsTallyHasRoom(t *testing.T) {
+	const keys, rounds = 2000, 28
+	c := newChart(Query{From: hour, To: 2 * hour, Points: 10, MaxBytes: 1 << 30}, false)
+	for i := range keys * rounds {
+		c.addRecord(&record.Record{Key: fmt.Append(nil, i%keys), Value: []byte("1"), Timestamp: hour + int64(i)})
+	}
+	last := fmt.Append(nil, keys-1)
+	c.addRecord(&record.Record{Key: last, Value: []byte("1"), Timestamp: hour + keys*rounds})
+	isOfLast := func(id seriesID) bool { return id.key() == keyIDOf(last) }
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(c.better())), isOfLast) {
+		t.Error("a key with a single reading more than the others is left out")
 	}
 }

@@ -9,13 +9,9 @@ import (
 // maxTally bounds the series that a tally knows. A full one forgets the rarer half.
 const maxTally = 4096
 
-// Among more than manySeries, a tally gets the first sampleEvery records of a key, and then one record of each
-// sampleEvery. So a count is a few readings too low at most, if the key's fields stay the same. The number is odd,
-// because many devices send two kinds of messages in turn.
-const (
-	manySeries  = 8 * MaxSeries
-	sampleEvery = 7
-)
+// A tally that has forgotten series only estimates. It then gets the first sampleEvery records of a key, and one record
+// of each further sampleEvery. The number is odd, because many devices send two kinds of messages in turn.
+const sampleEvery = 7
 
 // keyID is a hash of a key, and seriesID adds a hash of a field.
 type (
@@ -35,15 +31,16 @@ func (id seriesID) key() keyID { return keyID(id >> 32) }
 
 // tally finds the series with the most readings. Of equal ones it prefers the first.
 type tally struct {
-	readings map[seriesID]int64
-	order    []seriesID
-	records  map[keyID]int64 // counts the calls of sample, for at most maxTally keys
+	readings     map[seriesID]int64
+	order        []seriesID
+	hasForgotten bool
+	records      map[keyID]int64 // counts the calls of sample, for at most maxTally keys
 }
 
 // sample returns for how many records the next record of a key counts, or 0 if a later record will count for it.
 func (t *tally) sample(key keyID) int64 {
 	count, isKnown := t.records[key]
-	if len(t.order) <= manySeries || (!isKnown && len(t.records) == maxTally) {
+	if !t.hasForgotten || (!isKnown && len(t.records) == maxTally) {
 		return 1
 	}
 	if t.records == nil {
@@ -63,6 +60,7 @@ func (t *tally) sample(key keyID) int64 {
 func (t *tally) add(id seriesID, readings int64) {
 	if _, ok := t.readings[id]; !ok {
 		if t.readings == nil || len(t.order) == maxTally {
+			t.hasForgotten = t.readings != nil
 			t.keep(maxTally / 2)
 		}
 		t.order = append(t.order, id)
