@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"edged/internal/refusals"
 	"edged/node/health/verdict"
 	"edged/node/mqtt/outage"
 	"edged/record"
@@ -27,6 +28,10 @@ func checkOutage(t *testing.T, n *testNode, code mqtt.Code, login ...string) {
 	switchLamp(button, lamp, "b")
 	if got := dialDevice(t, n, "stored", true, login...).code; got != noConnack {
 		t.Errorf("a stored session gets %#x", got)
+	}
+	isListed := func(l refusals.Line) bool { return l.Kind == refusals.Outage && l.Client == "stored" }
+	if lines := n.ports.auth.Refusals(); !slices.ContainsFunc(lines, isListed) {
+		t.Errorf("the refusals lack the stored session: %+v", lines)
 	}
 }
 
