@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -55,7 +56,7 @@ func (t *table) streamNamed(health *stream, named string) *stream {
 	topic, sensor, hasSensor := strings.Cut(named, sitehealth.SensorMark)
 	key := siteTopicOf(health) + "/" + topic
 	if hasSensor {
-		return t.find(streamID(key, sensor))
+		return cmp.Or(t.find(streamID(key, sensor)), t.wholeZigbeeKey(key))
 	}
 	x := t.catalog.index()
 	if x.users[key] == nil && len(devicesOf(x.entitiesOf(key))) > 1 {
@@ -64,7 +65,7 @@ func (t *table) streamNamed(health *stream, named string) *stream {
 	if s := t.find(key); s != nil {
 		return s
 	}
-	return t.onlySensorOf(key)
+	return cmp.Or(t.onlySensorOf(key), t.mostSilentSensorOf(key))
 }
 
 // onlySensorOf returns the stream of a key whose messages name one sensor, or nil.

@@ -92,3 +92,13 @@ func TestHub_namesADeadDeviceAsItsSiteDoes(t *testing.T) {
 		t.Errorf("the site's name has replaced that of the hub's owner: %q", name)
 	}
 }
+
+func TestHub_showsADeadZigbeeBridgeThatItsSiteKeepsWhole(t *testing.T) {
+	s := newHub().connects().says(deadAtShop(0)).send(atHub(doorReport)...).run(minute, atHub(hallReport)...)
+	s.rounds()
+	s.says(deadAtShop(1, bridgeKey)).rounds()
+	dead := s.watcher().Dead()
+	if len(dead) != 1 || dead[0].Site || dead[0].Name != "Cold store" {
+		t.Errorf("the hub shows %+v", dead)
+	}
+}

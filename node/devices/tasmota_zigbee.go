@@ -2,10 +2,13 @@ package devices
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 
 	"edged/node/history/fields"
+	"edged/node/metadata/choices"
 )
 
 // Tasmota's Zigbee bridge sends the readings of all its sensors on its own topic SENSOR:
@@ -43,26 +46,87 @@ func (t *table) zigbeeSensorIn(payload []byte) string {
 }
 
 // staysWhole reports whether the sensors of a bridge's key share one stream. That is so if discovery messages tell the
-// sensors apart, or if the owner expects a sensor's value from the bridge's own device.
+// sensors apart, or if a choice for the bridge's own device is about its sensors too.
 func (t *table) staysWhole(key string) bool {
 	isAnnounced := func(e entity) bool { return zigbeeSensorOf(e.Field) != "" }
+	isOfSensor := func(v choices.Value) bool { return zigbeeSensorOf(v.Field) != "" }
 	bridge, _ := owner(&stream{Key: key}, t.catalog.siteOf(key), nil)
-	isExpected := zigbeeSensorOf(t.choicesOf(bridge).ExpectValue.Field) != ""
-	return isExpected || slices.ContainsFunc(t.catalog.index().entitiesOf(key), isAnnounced)
+	chosen := t.choicesOf(bridge)
+	decidesAlarm := chosen.ExpectMs > 0 || chosen.NeverAlarm || chosen.Hidden
+	return decidesAlarm || slices.ContainsFunc(chosen.Main, isOfSensor) ||
+		slices.ContainsFunc(t.catalog.index().entitiesOf(key), isAnnounced)
 }
 
 // splitWholeKey ends the stream that has had the reports of all sensors of a key, as in a checkpoint of release 0.13.
-// That stream would fall silent, and make the bridge late or dead. A key's only sensor keeps the stream and its rhythm.
-func (t *table) splitWholeKey(key, sensor string) {
+// That stream would fall silent, and make the bridge late or dead. Each sensor keeps its values, so a silent sensor
+// stays listed. A key's only sensor keeps the rhythm too.
+func (t *table) splitWholeKey(key string) {
 	whole := t.Streams[key]
 	if whole == nil || !isZigbeeReport(whole.Value) {
 		return
 	}
 	t.drop(key)
-	hasOthers := slices.ContainsFunc(t.fieldsOf(whole), func(f field) bool { return zigbeeSensorOf(f.Short) != sensor })
-	if id := streamID(key, sensor); !hasOthers && t.Streams[id] == nil {
-		whole.Sensor = sensor
-		t.Streams[id] = whole
-		t.bytes += whole.cost()
+	bySensor := map[string][]field{}
+	for _, f := range t.fieldsOf(whole) {
+		if sensor := zigbeeSensorOf(f.Short); sensor != "" {
+			bySensor[sensor] = append(bySensor[sensor], f)
+		}
 	}
+	for sensor, own := range bySensor {
+		id := streamID(key, sensor)
+		if t.Streams[id] != nil {
+			continue
+		}
+		s := whole
+		if len(bySensor) > 1 {
+			s = whole.ofSensor(sensor, own)
+		}
+		s.Sensor = sensor
+		t.Streams[id] = s
+		t.noteSentName(s)
+		t.bytes += s.cost()
+	}
+}
+
+// ofSensor returns the stream of one sensor of a whole key. Its newest report has all fields of that sensor.
+func (s *stream) ofSensor(sensor string, own []field) *stream {
+	type members = map[string]json.RawMessage
+	values := members{}
+	for _, f := range own {
+		value := []byte(f.Text)
+		if f.Label || !json.Valid(value) {
+			value, _ = json.Marshal(f.Text) // Each string can be encoded.
+		}
+		values[strings.TrimPrefix(f.Short, zigbeeMember+"."+sensor+".")] = value
+	}
+	report, _ := json.Marshal(map[string]map[string]members{zigbeeMember: {sensor: values}}) // The values are valid.
+	newest := slices.MaxFunc(own, func(a, b field) int { return a.compare(b.origin) })
+	return &stream{
+		Key: s.Key, Role: s.Role, Value: report, First: s.First, Born: s.Born, Partition: s.Partition,
+		Offset: newest.Offset, Stamp: newest.Stamp, Seen: newest.Seen,
+	}
+}
+
+// mostSilentSensorOf returns the Zigbee sensor of a key that has been silent for the longest time, or nil. It stands
+// for the bridge of a site that keeps the key whole.
+func (t *table) mostSilentSensorOf(key string) (silent *stream) {
+	for _, log := range t.tables() {
+		for _, s := range log.Streams {
+			if s.Key != key || !s.isOfZigbeeSensor() {
+				continue
+			}
+			if silent == nil || cmp.Or(s.origin().compare(silent.origin()), cmp.Compare(s.Sensor, silent.Sensor)) < 0 {
+				silent = s
+			}
+		}
+	}
+	return silent
+}
+
+// wholeZigbeeKey returns the stream that the sensors of a bridge's key still share, or nil.
+func (t *table) wholeZigbeeKey(key string) *stream {
+	if s := t.find(key); s != nil && isZigbeeReport(s.Value) {
+		return s
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"strings"
 	"testing"
 
 	"edged/node/metadata/choices"
@@ -42,5 +43,30 @@ func TestZigbeeBridge_staysOneDeviceWhileTheOwnerExpectsASensorsValueFromIt(t *t
 	s.chooseFor(nil).run(2*hour, hallReport, doorReport)
 	if s.ids() != splitIDs || s.states() != "" {
 		t.Errorf("without the expectation, the ids are %q, and the states %q", s.ids(), s.states())
+	}
+}
+
+func TestZigbeeBridge_staysOneDeviceWhileAChoiceCoversItsSensors(t *testing.T) {
+	for _, chosen := range []choices.Device{
+		{ExpectMs: 10 * minute}, {NeverAlarm: true}, {Main: []choices.Value{{Key: bridgeKey, Field: hallReading}}},
+	} {
+		s := newSite().chooseFor(map[string]choices.Device{"hub": chosen})
+		s.send(bridgeIsUp).run(hour, hallReport, doorReport)
+		if s.ids() != "healthy hub" || s.states() != "" {
+			t.Errorf("with %+v, the ids are %q, and the states %q", chosen, s.ids(), s.states())
+		}
+	}
+}
+
+func TestZigbeeBridge_keepsASilentSensorWhenItIsSplit(t *testing.T) {
+	s := newSite().chooseFor(map[string]choices.Device{"hub": {NeverAlarm: true}})
+	s.send(bridgeIsUp, doorReport).run(hour, hallReport).chooseFor(nil).run(hour, hallReport)
+	const door = "Back door: ZbReceived.0x662E.Contact=0"
+	if !strings.Contains(s.cards(), door) {
+		t.Errorf("the tiles are %q", s.cards())
+	}
+	s = s.restarted(t)
+	if s.ids() != splitIDs || !strings.Contains(s.cards(), door) {
+		t.Errorf("after a restart, the ids are %q, and the tiles %q", s.ids(), s.cards())
 	}
 }
