@@ -2,6 +2,7 @@ package refusals
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"edged/internal/text/gowords"
@@ -102,7 +103,7 @@ func (l surveyed) settled() []Line {
 		}
 	}
 	// A client that makes up an id for each attempt signs in under yet another id, and under none of the line's ids.
-	makesUpIDs := len(refused) > 1 && best == NewID
+	makesUpIDs := best == NewID && seemMadeUp(refused)
 	switch {
 	case len(refused) == 0, makesUpIDs:
 		l.SignedInSince = true
@@ -112,6 +113,18 @@ func (l surveyed) settled() []Line {
 		return []Line{l.withIDs(refused, l.Count-ended.Count), ended}
 	}
 	return []Line{l.Line}
+}
+
+// seemMadeUp reports whether several ids may come from one program: they are equally long, or begin alike.
+func seemMadeUp(ids []string) bool {
+	const prefixBytes = 4
+	if len(ids) < 2 {
+		return false
+	}
+	prefix := ids[0][:min(len(ids[0]), prefixBytes)]
+	hasOtherLength := func(id string) bool { return len(id) != len(ids[0]) }
+	hasOtherStart := func(id string) bool { return !strings.HasPrefix(id, prefix) }
+	return !slices.ContainsFunc(ids, hasOtherLength) || !slices.ContainsFunc(ids, hasOtherStart)
 }
 
 // withIDs returns the line for some of its ids, which have count refusals together.

@@ -46,6 +46,7 @@ func TestSurvey_endsARefusalWhenItsClientSignsInAtAnyNode(t *testing.T) {
 		{MQTT, Password, "+ann/hall -ann/hall", "refused [hall] 1"},
 		{MQTT, Password, "-ann/hall -ann/hall +ann/door", "refused [hall] 2"},
 		{MQTT, Password, "-ann/a -ann/b -ann/c +ann/d", "ended [c b a] 3"},
+		{MQTT, Password, "-ann/fridge -ann/door +ann/oven", "refused [door fridge] 2"},
 		{MQTT, Password, "-ann/a -ann/b +bob/d", "refused [b a] 2"},
 		{MQTT, Password, "+ann/door -ann/a -ann/b +ann/door", "refused [b a] 2"},
 		{MQTT, Password, "-ann/hall +ann/hall -ann/door", "refused [door] 1, ended [hall] 1"},
