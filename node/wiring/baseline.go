@@ -11,7 +11,7 @@ import (
 // errTooOld refuses a node that lacks record.Baseline. Both nodes log it.
 var errTooOld = &record.Error{
 	Code: record.ErrUnsupported.Code,
-	Message: "a node of 0.5 or older cannot work with this release, and there is no way back to it; " +
+	Message: "a node of 0.12 or older cannot work with this release, and there is no way back to it; " +
 		"upgrade all remaining nodes",
 }
 

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"path/filepath"
 	"testing"
 
 	"edged/transport/mqtt"
@@ -201,19 +200,12 @@ func TestPage_curvesGetThreeSecondsInFiveMinutes(t *testing.T) {
 	b.equals(drawnCurves, "mqtt 0,mqtt 2,mqtt 3")
 }
 
-// releaseWithoutCurves is the commit of release 0.10.
-const releaseWithoutCurves = "95e138d2"
-
-// Two of the three nodes are of release 0.10. Each node leads a partition of the log, and gathers messages.
+// Each node leads a partition of the log, and gathers messages.
 func TestPage_curvesLeaveGatheredMessagesUnwritten(t *testing.T) {
 	b := openBrowser(t, 390, 844, false)
-	older := filepath.Join(buildCommit(t, releaseWithoutCurves), "edged")
-	c := startNodes(t, 3, func(i int, n *node) {
+	c := startNodes(t, 3, func(_ int, n *node) {
 		n.mqtt = freePort(t, n.ip)
 		n.args = []string{"--mqtt-flush", "1m"}
-		if i > 0 {
-			n.program = older
-		}
 	})
 	c.createTopic("mqtt", 3)
 	var clients []rawMQTT
@@ -226,18 +218,18 @@ func TestPage_curvesLeaveGatheredMessagesUnwritten(t *testing.T) {
 	listener := clients[0]
 	listener.send(rawPacket(0x82, rawUint16(1), rawText("#"), rawByte(0)))
 	listener.read()
-	get := func(n *node, path string) (status int, body []byte) {
+	get := func(n *node, path string) (body []byte) {
 		resp, err := http.Get("http://" + n.addr.HTTP + path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = resp.Body.Close() }()
 		body, _ = io.ReadAll(resp.Body) // A body that is cut short is no JSON.
-		return resp.StatusCode, body
+		return body
 	}
 	// stored returns the number of readings in a chart of all keys.
 	stored := func(step string) (count int) {
-		_, body := get(c.nodes[0], "/topics/mqtt/series?key=%23&step="+step)
+		body := get(c.nodes[0], "/topics/mqtt/series?key=%23&step="+step)
 		var chart struct{ Fields map[string][][5]float64 }
 		lines := bytes.Split(bytes.TrimSpace(body), []byte("\n"))
 		if err := json.Unmarshal(lines[len(lines)-1], &chart); err != nil {
@@ -267,9 +259,6 @@ func TestPage_curvesLeaveGatheredMessagesUnwritten(t *testing.T) {
 
 	b.open("http://" + c.nodes[0].addr.HTTP + "/")
 	b.holds("a curve is drawn", drawnCurves, func(ids string) bool { return ids != "" })
-	if status, body := get(c.nodes[1], "/topics/mqtt/series?key=n1&step=curve"); status != http.StatusBadRequest {
-		t.Errorf("an older node answers a curve with %d: %s", status, body)
-	}
 	if got := stored("curve"); got != len(clients) {
 		t.Errorf("after the curves the log has %d readings, want %d", got, len(clients))
 	}

@@ -155,7 +155,7 @@ func TestPage_setsOnlyItsOwnAdviceAsCodeAndFindsARefusedTopic(t *testing.T) {
 	b.fitsAndPicture("advice-390")
 	b.equals(textsOf("#more code"), "sudo systemctl start edged|journalctl -u edged")
 	b.equals(textsOf("#clients code"), "edgectl acl list|edgectl acl list")
-	b.equals(textsOf("#listeners li"), "pi1 listens.|pi2 is away.")
+	b.equals(textsOf("#roster-missing, #listeners li"), "pi2 is away.|pi1 listens.")
 	b.fill("#find-client", "home/door")
 	b.equals(textsOf("#refusal-list .bad"), "may not write home/Door")
 }

@@ -84,7 +84,7 @@ func TestBaseline_shutsOutTheFifthRelease(t *testing.T) {
 	eventually(t, "it listens", first.listens)
 	eventually(t, "/readyz names the refusal", func() error {
 		text, err := first.get("/readyz")
-		if answer := fmt.Sprint(text, err); err == nil || !strings.Contains(answer, "0.5 or older") {
+		if answer := fmt.Sprint(text, err); err == nil || !strings.Contains(answer, "0.12 or older") {
 			return fmt.Errorf("it answers %s", answer)
 		}
 		return nil
