@@ -49,6 +49,8 @@ func TestPage_aTopicsFormSaysWhatHappens(t *testing.T) {
 		p.equals(`document.getElementById("follow").getAttribute("aria-pressed")`, "false")
 	}
 
+	p.visit(p.url) // A text that is left in the form would disable the field Time.
+	p.shows(recordsNote, "3 records")
 	p.submit(`{start: "time", time: "12026-01-01T00:00"}`)
 	p.equals(`document.querySelector("[name=time]").validity.rangeOverflow`, "true")
 
