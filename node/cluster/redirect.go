@@ -112,7 +112,7 @@ func (v *View) AnnouncedEpoch(g record.GroupID) record.Epoch {
 
 // connected keeps clients from being sent to a node that is known to be away.
 func (v *View) connected(id record.NodeID) bool {
-	for _, s := range v.peers.Peers() {
+	for _, s := range v.peers.Load().Peers() {
 		if s.Node == id {
 			return s.Up
 		}
