@@ -153,7 +153,8 @@ func TestFleeting_isSaid(t *testing.T) {
 	n := startNodeIn(t, dir, 0)
 	awaitReady(t, n)
 	want := dir + " is on tmpfs"
-	if problems := strings.Join(n.describeSelf().Problems, "\n"); !strings.Contains(problems, want) || !noted(n, want) {
+	await(t, "the event", func() bool { return noted(n, want) })
+	if problems := strings.Join(n.describeSelf().Problems, "\n"); !strings.Contains(problems, want) {
 		t.Errorf("problems: %q", problems)
 	}
 	if text := board.VolatileText("/proc"); text != "" {
