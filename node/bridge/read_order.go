@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"slices"
 	"sync"
 )
 
@@ -9,7 +10,31 @@ import (
 // read first, up to where it ended when the bridge started:
 //
 //   - An imported or former log is older than each log that is listed after it.
-//   - A log that the bridge has begun to send is older than a log whose first record still waits.
+//   - A log that mqtt-map has added to the bridge's logs is the newest, as long as its first record waits.
+//
+// All other logs are read side by side, so that no backlog holds up the alarms in another log.
+
+// maxFirstLogs bounds firstLogs in a checkpoint. A bridge with more logs takes none for added.
+const maxFirstLogs = 16
+
+// firstLogs has the digests of the log topics with which a bridge has begun. It is nil if they are unknown.
+type firstLogs []uint32
+
+func logDigest(topic string) uint32 { return uint32(digestOf(topic, nil)) }
+
+func firstLogsOf(topics []string) (first firstLogs) {
+	if len(topics) > maxFirstLogs {
+		return nil
+	}
+	for _, topic := range topics {
+		first = append(first, logDigest(topic))
+	}
+	return first
+}
+
+func (f firstLogs) isAdded(topic string) bool {
+	return f != nil && !slices.Contains(f, logDigest(topic))
+}
 
 // readOrder has, for each source, a channel that is closed when the source no longer holds up newer logs.
 type readOrder map[Source]chan struct{}
@@ -17,12 +42,12 @@ type readOrder map[Source]chan struct{}
 // readTurn is the place of one source in the readOrder.
 type readTurn struct {
 	former   []chan struct{} // Each source waits for these.
-	current  []chan struct{} // Only a log whose first record waits does. The list is empty for a former log.
+	current  []chan struct{} // Only an added log has this list, and waits for it until its first record is sent.
 	caughtUp func()          // It reports that all is read that the source had at the start, or that it is gone.
 }
 
 // turnsOf adds the new sources of a list to the order, and returns their turns.
-func (o readOrder) turnsOf(all []Source) map[Source]readTurn {
+func (o readOrder) turnsOf(all []Source, first firstLogs) map[Source]readTurn {
 	turns := map[Source]readTurn{}
 	var former, current []chan struct{}
 	for _, src := range all {
@@ -38,7 +63,7 @@ func (o readOrder) turnsOf(all []Source) map[Source]readTurn {
 		}
 	}
 	for src, turn := range turns {
-		if !src.isOlder() {
+		if !src.isOlder() && first.isAdded(src.Topic) {
 			turn.current = current
 			turns[src] = turn
 		}

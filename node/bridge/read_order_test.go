@@ -8,14 +8,15 @@ import (
 	"edged/record"
 )
 
-func TestReadOrder_aLogThatAppearsLaterWaitsForTheOlderLogs(t *testing.T) {
+func TestReadOrder_onlyAnAddedLogWaitsForTheOtherLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := func(topic string) Source { return Source{TopicPartition: record.TopicPartition{Topic: topic}} }
-		former, begun, unsent, later := log("former"), log("begun"), log("unsent"), log("later")
+		former, begun, alarms := log("former"), log("begun"), log("alarms")
+		unsent, later := log("unsent"), log("later")
 		former.Former = true
-		order := readOrder{}
-		turns := order.turnsOf([]Source{former, unsent, begun})
-		turns[later] = order.turnsOf([]Source{former, later, unsent, begun})[later]
+		order, first := readOrder{}, firstLogsOf([]string{"former", "begun", "alarms"})
+		turns := order.turnsOf([]Source{former, unsent, begun, alarms}, first)
+		turns[later] = order.turnsOf([]Source{former, later, unsent, begun, alarms}, first)[later]
 		reads := make(chan string, len(turns))
 		for src, turn := range turns {
 			go func() {
@@ -37,8 +38,10 @@ func TestReadOrder_aLogThatAppearsLaterWaitsForTheOlderLogs(t *testing.T) {
 		}
 		expect("former")
 		turns[former].caughtUp()
-		expect("begun")
+		expect("alarms", "begun")
 		turns[begun].caughtUp()
+		expect()
+		turns[alarms].caughtUp()
 		expect("later", "unsent")
 	})
 }

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -99,6 +100,7 @@ func TestUnflagged_aDeletionIsNotUndone(t *testing.T) {
 func TestUnflagged_notesFitTheCheckpoint(t *testing.T) {
 	full := func(n int) []uint64 { return slices.Repeat([]uint64{1 << 63}, n) }
 	s := state{Unflagged: full(maxUnflagged), Retained: full(maxRemembered), Skipped: full(maxSkipped)}
+	s.FirstLogs = slices.Repeat(firstLogs{math.MaxUint32}, maxFirstLogs)
 	if kept := takeOver(s.checkpoint(), Spec{}, "", 0).Unflagged; len(kept) < leastUnflagged {
 		t.Errorf("a checkpoint keeps %d notes", len(kept))
 	}

@@ -52,6 +52,8 @@ func TestBridge_sendsALongBacklogBeforeTheLogOfANewRule(t *testing.T) {
 			time.Sleep(time.Minute)
 			publishNumbers(t, n, "plant/a", false, backlog, backlog+1)
 			time.Sleep(time.Minute)
+			b.restart(func(c *Config) { c.MQTTMap = []string{rule} })
+			time.Sleep(time.Minute)
 			b.cut(false)
 			time.Sleep(3 * time.Minute)
 			got := numbersOf(t, b.far, "plant/a")
