@@ -45,7 +45,7 @@ func TestStored_devicesKeepTheirRhythmsThroughAnUpgradeAndARollback(t *testing.T
 	awaitDevice(n, "home/meter2", rhythm, `"text":"8"`, `"text":"12"`)
 	publishMQTT(t, n, "home/meter2", 1, `{"power":9}`)
 	awaitDevice(n, "home/meter2", `"text":"9"`)
-	switchTo(old, "meter2", "meter3")
+	switchTo(lastRelease.programs(t), "meter2", "meter3")
 	awaitDevice(n, "home/meter3", rhythm, `"text":"9"`)
 }
 

@@ -40,7 +40,7 @@ func TestUpgrade_anOpenSiteGoesUpAndBackAndRefusesNobody(t *testing.T) {
 	t.Parallel()
 	old, now := os.Getenv(oldProgramsVariable), os.Getenv(newProgramsVariable)
 	if old == "" {
-		repeatInOwnNetwork(t, numbered("0.12").programs(t), programs(t))
+		repeatInOwnNetwork(t, lastRelease.programs(t), programs(t))
 		return
 	}
 	const open = "EDGED_OPEN_TO=lan"
