@@ -65,7 +65,7 @@ func (t *table) streamNamed(health *stream, named string) *stream {
 	if s := t.find(key); s != nil {
 		return s
 	}
-	return cmp.Or(t.onlySensorOf(key), t.mostSilentSensorOf(key))
+	return t.onlySensorOf(key)
 }
 
 // onlySensorOf returns the stream of a key whose messages name one sensor, or nil.

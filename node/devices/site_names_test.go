@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"edged/node/health/sitehealth"
 	"edged/node/metadata/choices"
 )
 
@@ -93,12 +94,18 @@ func TestHub_namesADeadDeviceAsItsSiteDoes(t *testing.T) {
 	}
 }
 
-func TestHub_showsADeadZigbeeBridgeThatItsSiteKeepsWhole(t *testing.T) {
-	s := newHub().connects().says(deadAtShop(0)).send(atHub(doorReport)...).run(minute, atHub(hallReport)...)
-	s.rounds()
-	s.says(deadAtShop(1, bridgeKey)).rounds()
-	dead := s.watcher().Dead()
-	if len(dead) != 1 || dead[0].Site || dead[0].Name != "Cold store" {
-		t.Errorf("the hub shows %+v", dead)
+func TestHub_hasOneRowForAZigbeeBridgeWithoutAWill(t *testing.T) {
+	for _, deadTopic := range []string{bridgeKey, bridgeKey + sitehealth.SensorMark + "0x662E"} {
+		s := newHub().connects().says(deadAtShop(0)).send(atHub(doorReport)...).run(minute, atHub(hallReport)...)
+		s.rounds()
+		s.says(deadAtShop(1, deadTopic)).rounds()
+		dead := s.watcher().Dead()
+		if len(dead) != 1 || dead[0].ID != belowShop+"tele/hub" || dead[0].Name != "Cold store" {
+			t.Errorf("for %s the hub shows %+v", deadTopic, dead)
+		}
+		s.send(atHub(hallReport)...).says(deadAtShop(0)).rounds()
+		if dead := s.watcher().Dead(); len(dead) > 0 {
+			t.Errorf("after the return of %s the hub shows %+v", deadTopic, dead)
+		}
 	}
 }

@@ -2,7 +2,6 @@ package devices
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -47,13 +46,22 @@ func (t *table) zigbeeSensorIn(payload []byte) string {
 
 // staysWhole reports whether the sensors of a bridge's key share one stream. That is so if discovery messages tell the
 // sensors apart, or if a choice for the bridge's own device is about its sensors too.
+//
+// A bridge without a will has no other stream, so a split would end its device. Such a bridge stays whole where a
+// choice or an alarm may name that device: if it is whole already, and at a hub, which does not know a site's choices.
 func (t *table) staysWhole(key string) bool {
+	site := t.catalog.siteOf(key)
+	bridge, _ := owner(&stream{Key: key}, site, nil)
+	chosen := t.choicesOf(bridge)
+	parent, _ := cutLeaf(key)
+	hasWill := t.find(parent+"/LWT") != nil
+	isDescribed := chosen.Name != "" || chosen.Room != "" || chosen.Pinned
+	mayBeNamed := isDescribed || site != "" || t.wholeZigbeeKey(key) != nil
+
 	isAnnounced := func(e entity) bool { return zigbeeSensorOf(e.Field) != "" }
 	isOfSensor := func(v choices.Value) bool { return zigbeeSensorOf(v.Field) != "" }
-	bridge, _ := owner(&stream{Key: key}, t.catalog.siteOf(key), nil)
-	chosen := t.choicesOf(bridge)
 	decidesAlarm := chosen.ExpectMs > 0 || chosen.NeverAlarm || chosen.Hidden
-	return decidesAlarm || slices.ContainsFunc(chosen.Main, isOfSensor) ||
+	return (mayBeNamed && !hasWill) || decidesAlarm || slices.ContainsFunc(chosen.Main, isOfSensor) ||
 		slices.ContainsFunc(t.catalog.index().entitiesOf(key), isAnnounced)
 }
 
@@ -105,22 +113,6 @@ func (s *stream) ofSensor(sensor string, own []field) *stream {
 		Key: s.Key, Role: s.Role, Value: report, First: s.First, Born: s.Born, Partition: s.Partition,
 		Offset: newest.Offset, Stamp: newest.Stamp, Seen: newest.Seen,
 	}
-}
-
-// mostSilentSensorOf returns the Zigbee sensor of a key that has been silent for the longest time, or nil. It stands
-// for the bridge of a site that keeps the key whole.
-func (t *table) mostSilentSensorOf(key string) (silent *stream) {
-	for _, log := range t.tables() {
-		for _, s := range log.Streams {
-			if s.Key != key || !s.isOfZigbeeSensor() {
-				continue
-			}
-			if silent == nil || cmp.Or(s.origin().compare(silent.origin()), cmp.Compare(s.Sensor, silent.Sensor)) < 0 {
-				silent = s
-			}
-		}
-	}
-	return silent
 }
 
 // wholeZigbeeKey returns the stream that the sensors of a bridge's key still share, or nil.

@@ -70,3 +70,14 @@ func TestZigbeeBridge_keepsASilentSensorWhenItIsSplit(t *testing.T) {
 		t.Errorf("after a restart, the ids are %q, and the tiles %q", s.ids(), s.cards())
 	}
 }
+
+func TestZigbeeBridge_withoutAWillKeepsTheDeviceThatItHas(t *testing.T) {
+	s := newSite().chooseFor(map[string]choices.Device{"hub": {Name: "Cellar"}}).run(hour, hallReport, doorReport)
+	if s.ids() != "healthy hub" || len(s.round().Unheard) > 0 {
+		t.Errorf("with a name, the ids are %q", s.ids())
+	}
+	s.chooseFor(nil).run(hour, hallReport, doorReport)
+	if s.ids() != "healthy hub" {
+		t.Errorf("without the name, the ids are %q", s.ids())
+	}
+}
