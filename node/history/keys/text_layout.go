@@ -26,10 +26,11 @@ type layout struct {
 	word *Text
 }
 
-// layoutOf returns nil for a text without white space, because no layout changes where such a text is found.
+// layoutOf returns nil for a text in which the page can have neither added nor removed white space.
 func layoutOf(text string) *layout {
 	text = strings.ReplaceAll(text, string(shownLineBreak), "\n")
-	if !strings.ContainsAny(text, " \n") {
+	hasEmptyPair := strings.Contains(text, "{}") || strings.Contains(text, "[]")
+	if !strings.ContainsAny(text, " \n,:") && !hasEmptyPair {
 		return nil
 	}
 	l := &layout{isIndented: strings.Contains(text, "\n") || strings.Contains(text, indentation)}

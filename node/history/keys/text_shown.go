@@ -36,7 +36,7 @@ const (
 type shown struct {
 	// unescaped is the text with the page's escapes undone. The field is nil if the text has none.
 	unescaped *Text
-	// layout is nil if the text has no white space that the page may have added to JSON.
+	// layout is nil if the page's white space in JSON cannot matter to the text.
 	layout *layout
 }
 

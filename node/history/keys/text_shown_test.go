@@ -66,6 +66,8 @@ func TestShownText_forgivesOnlyTheWhiteSpaceThatThePageAdds(t *testing.T) {
 // Package json indents as the page does, up to the page's deepest level.
 func FuzzShownText(f *testing.F) {
 	f.Add(`{"a":[1,{ },[]],"b":{"c":"x, \"y\": [z]\\"}} `, uint16(3), uint16(40))
+	f.Add(`{ }`, uint16(0), uint16(2))
+	f.Add(`{"a" : 1}`, uint16(4), uint16(4))
 	f.Fuzz(func(t *testing.T, value string, from, length uint16) {
 		var indented bytes.Buffer
 		isJSON := json.Indent(&indented, []byte(value), "", indentation) == nil
