@@ -4,10 +4,13 @@ package interop
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 // The map and the timeline follow the death of a node. make pictures takes the README's picture from this test.
@@ -16,6 +19,7 @@ func TestPage_leaders(t *testing.T) {
 	c := startNodes(t, 3, func(i int, n *node) { n.name = fmt.Sprint("pi", i+1) })
 	c.createTopic("orders", 3)
 	c.createTopic("readings", 3)
+	c.electPreferredLeaders()
 	b.open("http://" + c.nodes[0].addr.HTTP + "/#view=cluster")
 	b.shows("#map-nodes", "pi1 leads 2 answers", "pi3 leads 2")
 	b.equals(countOf("#map .in-sync"), "12")
@@ -52,6 +56,29 @@ func TestPage_leaders(t *testing.T) {
 	b.do(`document.getElementById("nodes").scrollIntoView()`)
 	b.equals(`document.getElementById("sentence").getBoundingClientRect().top >= 0`, "true")
 	b.picture("silent-node-phone")
+}
+
+// electPreferredLeaders spreads the leaders evenly. On a busy machine another node may win a partition's first
+// election, and then leads for a minute.
+func (c *cluster) electPreferredLeaders() {
+	c.t.Helper()
+	eventually(c.t, "the preferred nodes lead", func() error {
+		topics, err := c.adm.ListTopics(c.t.Context())
+		if err != nil {
+			return err
+		}
+		misled := kadm.TopicsSet{}
+		topics.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader != p.Replicas[0] {
+				misled.Add(p.Topic, p.Partition)
+			}
+		})
+		if len(misled) == 0 {
+			return nil
+		}
+		_, err = c.adm.ElectLeaders(c.t.Context(), kadm.ElectPreferredReplica, misled)
+		return errors.Join(err, fmt.Errorf("other nodes lead %v", misled))
+	})
 }
 
 // serveManyLeaders answers with 1,000 partitions in 20 topics. Only the very last has a replica that is behind.
