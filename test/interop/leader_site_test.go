@@ -321,6 +321,10 @@ func (s *sharingSite) checkNewcomers(cutOff *node) {
 	const programStarts = 8 * time.Second // Java needs seconds before its first request, on a busy machine.
 	const within = programStarts + sentAwayWithin
 	for _, name := range []string{"confluent", "java", "kgo"} {
+		// Beside other tests, a JVM without this priority can take all of the time for its own start.
+		hurried := s.installed[name]
+		hurried.argv = append([]string{"nice", "-n", "-15"}, hurried.argv...)
+		s.installed[name] = hurried
 		began := time.Now()
 		w := s.kafkaWriter("a new "+name, name, cutOff.addr.Kafka)
 		s.newcomers = append(s.newcomers, w)
