@@ -53,7 +53,7 @@ func TestJavaTools(t *testing.T) {
 		t.Skip("not chosen")
 	}
 	t.Parallel()
-	row := newRow(t, &testedClient{name: javaTools, version: "4.3.1"})
+	row := newRow(t, &testedClient{name: javaTools, version: "4.4.0"})
 	s := &shell{t: t, jars: jars(t), c: startCluster(t)}
 	row.run("tools", s.tools)
 	row.run("groups", s.groupKinds)

@@ -47,7 +47,7 @@ func TestPlatform(t *testing.T) {
 }
 
 func withPlatform(t *testing.T, j *testedClient) {
-	j.version = "4.3.1"
+	j.version = "4.4.0"
 	j.argv = append(append([]string{"java"}, jvm...), "-cp", jars(t))
 }
 

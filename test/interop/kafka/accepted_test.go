@@ -96,7 +96,7 @@ func init() {
 		"a commit of a member of a group that there is not is ILLEGAL_GENERATION in version 9 too")
 	accept(`^CreateTopics, plain, only checked: .*TopicID is an id in Kafka, id 0 in edged`,
 		"a topic that is only checked gets no id")
-	accept(`^CreateTopics, plain, .*Configs is 33 of them in Kafka, 38 of them in edged`,
+	accept(`^CreateTopics, plain, .*Configs is 37 of them in Kafka, 38 of them in edged`,
 		"the settings of a topic are not quite the same")
 	accept(`^DescribeConfigs, plain, all about .*(ConfigSynonyms|Documentation)`,
 		"settings of topics have no synonyms among those of nodes, and documentation only where they are not as in Kafka")
