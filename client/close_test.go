@@ -1,11 +1,12 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"edged/record"
 )
 
 func TestProducer_closeReportsDroppedRecordsWithoutACallback(t *testing.T) {
@@ -52,7 +53,9 @@ func TestProducer_closeReportsEarlierFailuresWithoutACallback(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := p.Close()
-		if !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), "100 of the records") {
+		// The kind of the timeout depends on whether a retry is on its way at the deadline. The cause does not.
+		hasCause := errors.As(err, new(*record.NotLeaderError)) && strings.Contains(err.Error(), "out of time")
+		if !hasCause || !strings.HasPrefix(err.Error(), "100 of the records") {
 			t.Errorf("after 100 timeouts: %v", err)
 		}
 		if err := p.Close(); err != nil {
