@@ -1,7 +1,9 @@
 package client
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -53,8 +55,12 @@ func TestProducer_closeReportsEarlierFailuresWithoutACallback(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := p.Close()
-		// The kind of the timeout depends on whether a retry is on its way at the deadline. The cause does not.
-		hasCause := errors.As(err, new(*record.NotLeaderError)) && strings.Contains(err.Error(), "out of time")
+		// The kind of the timeout says whether a retry was on its way at the deadline.
+		timeout := context.DeadlineExceeded
+		if strings.HasSuffix(fmt.Sprint(err), "may or may not have been written") {
+			timeout = record.ErrTimeout
+		}
+		hasCause := errors.Is(err, timeout) && errors.As(err, new(*record.NotLeaderError))
 		if !hasCause || !strings.HasPrefix(err.Error(), "100 of the records") {
 			t.Errorf("after 100 timeouts: %v", err)
 		}
