@@ -109,7 +109,7 @@ func (s *shell) must(says []string, class string, args ...string) string {
 const (
 	tools       = "org.apache.kafka.tools."
 	topicTool   = tools + "TopicCommand"
-	configTool  = "kafka.admin.ConfigCommand"
+	configTool  = tools + "ConfigCommand"
 	groupTool   = tools + "consumer.group.ConsumerGroupCommand"
 	writeTool   = tools + "ConsoleProducer"
 	readTool    = tools + "consumer.ConsoleConsumer"
