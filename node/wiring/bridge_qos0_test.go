@@ -2,6 +2,7 @@ package wiring
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -12,6 +13,10 @@ func TestBridge_withQoS0SendsNoCommandOfAnOutage(t *testing.T) {
 		near := b.near[0]
 		b.cut(true)
 		reloadBridges(t, near, b.line(`out="lamp qos 0" out="mode qos 0" out=meter`))
+		// The first try of a node that has just started would send all that was published since the start.
+		await(t, "the failure of the first try", func() bool {
+			return strings.Contains(b.state(near).Problem, "cannot be reached")
+		})
 		publishNumbers(t, near, "mode", true, 0, 3)
 		publishNumbers(t, near, "meter", false, 0, 3)
 		button := connectDevice(t, near, "switch")
