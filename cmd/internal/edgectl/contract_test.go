@@ -6,13 +6,16 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/urfave/cli/v2"
 
+	"edged/record"
 	"edged/test/kit/testrun"
+	"edged/transport/wire"
 )
 
 // tries are command lines that succeed with the fake cluster, at least one for each command; they may build on
@@ -83,7 +86,10 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "version"},
 	{command: "user add", args: "ann --yes --password-file -", stdin: "secret"},
 	{command: "user passwd", args: "ann --password-file -", stdin: "other"},
+	{command: "user hash", args: "--password-file -", stdin: "secret"},
 	{command: "user list"},
+	{command: "apply"},  // needs a real node: testdata/node/apply.txtar
+	{command: "export"}, // as apply
 	{command: "user import", args: "--acl testdata/mosquitto.acl"},
 	{command: "import mosquitto", args: "testdata/mosquitto.conf --config testdata/nowhere.toml --dry-run"},
 	{command: "acl allow", args: "ann read plant.*"},
@@ -93,7 +99,8 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "quota set", args: "ann --write 100KB --read 1MB"},
 	{command: "quota list"},
 	{command: "user remove", args: "ann --yes"},
-	{command: "cert"}, // writes files: testdata/cert.txtar
+	{command: "cert"},      // writes files: testdata/cert.txtar
+	{command: "cert init"}, // writes files: test/one_image_test.go
 	{command: "cert revoke", args: "gateway"},
 	{command: "cert require"}, // as pair: test/lock_test.go
 	{command: "cert secret"},
@@ -103,6 +110,13 @@ var tries = []struct{ command, args, stdin string }{
 	{command: "repair"},                                     // as dump
 	{command: "put-back"},                                   // needs a real node: put_back_test.go
 	{command: "backup"},                                     // needs a real node: its own test
+}
+
+// noGroups answers as a cluster in which no client has joined a consumer group.
+type noGroups struct{ wire.Groups }
+
+func (noGroups) DescribeGroup(context.Context, string) (wire.GroupDescription, error) {
+	return wire.GroupDescription{}, record.ErrUnknownGroup
 }
 
 // isGroup reports whether a command only holds others: cert and the lists of mqtt do something as well.
@@ -184,7 +198,9 @@ func TestContract_ofEveryCommand(t *testing.T) {
 	for _, color := range []string{"", "1"} {
 		t.Setenv("NO_COLOR", color)
 		for _, asJSON := range []string{"", " --json"} {
-			addr, stop := serveFake(t)
+			addr, stop := serveChanged(t, func(b *fakeBroker) wire.Config {
+				return wire.Config{Broker: b, Groups: noGroups{}}
+			})
 			t.Setenv("EDGECTL_NODES", addr)
 			for _, c := range tries {
 				line := c.command + " " + c.args + asJSON
@@ -201,6 +217,9 @@ func TestContract_ofEveryCommand(t *testing.T) {
 					c.command == "refusals" || c.command == "clients" ||
 					c.command == "node give-up" || c.command == "upstream skip" || c.command == "cert require" ||
 					strings.HasPrefix(c.command, "address") {
+					continue
+				}
+				if c.command == "apply" || c.command == "export" || c.command == "cert init" {
 					continue
 				}
 				out, errOut, code := edgectl(t, c.stdin, line)
@@ -236,6 +255,14 @@ func TestContract_ofEveryCommand(t *testing.T) {
 			writeSet(t, dir, "a", "t", 0, reading{"k", "v", 1})
 			fails("put-back --timeout 50ms "+dir, exitUnreachable)
 		case strings.HasPrefix(c.command, "address"): // These commands change the machine, and ask no node.
+		case c.command == "apply":
+			file := filepath.Join(t.TempDir(), "site.toml")
+			err := os.WriteFile(file, []byte("revision = 1\n"), 0o600)
+			if err != nil {
+				t.Fatal(err)
+			}
+			fails("apply --timeout 50ms "+file, exitUnreachable)
+		case c.command == "user hash", c.command == "cert init": // These commands prepare an image, and ask no node.
 		case c.command == "import mosquitto": // a dry run needs no node
 		case c.command == "produce": // its error comes after what became of each record
 		default:
