@@ -139,6 +139,7 @@ func disconnectAll(conns []net.Conn) {
 // A goroutine reads each connection until close.
 type crowd struct {
 	t                    *testing.T
+	broker               string
 	devices, subscribers []net.Conn
 	qos                  byte
 	sent                 int
@@ -149,7 +150,7 @@ type crowd struct {
 
 func (b piBroker) newCrowd(t *testing.T, devices, subscribers int, qos byte) *crowd {
 	conns := b.admit(t, calmly(0, devices+subscribers))
-	f := &crowd{t: t, devices: conns[:devices], subscribers: conns[devices:], qos: qos}
+	f := &crowd{t: t, broker: b.name, devices: conns[:devices], subscribers: conns[devices:], qos: qos}
 	for _, conn := range f.subscribers {
 		err := exchange(conn, &packets.SubscribePacket{
 			FixedHeader: packets.FixedHeader{MessageType: packets.Subscribe, Qos: 1},
@@ -216,7 +217,7 @@ func (f *crowd) awaitOwed(most int64) {
 	deadline := time.Now().Add(piTimeout)
 	for f.owed.Load() > most {
 		if time.Now().After(deadline) {
-			f.t.Fatalf("%d acknowledgements and deliveries have not come", f.owed.Load())
+			f.t.Fatalf("%d acknowledgements and deliveries have not come from %s", f.owed.Load(), f.broker)
 		}
 		<-time.After(time.Millisecond)
 	}
