@@ -5,6 +5,8 @@ package interop
 import (
 	"encoding/json"
 	"encoding/pem"
+	"errors"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -42,6 +44,16 @@ func trustInChromium(t *testing.T, file string) {
 	}
 }
 
+// withoutIPv6 keeps IPv6 off the links that the test adds to its own network. Such a link would get its address a second
+// or two later, and Chromium ends all its requests whenever an address of the machine changes.
+func withoutIPv6(t *testing.T) {
+	err := os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0o644)
+	kernelHasIPv6 := !errors.Is(err, fs.ErrNotExist)
+	if err != nil && kernelHasIPv6 {
+		t.Fatal(err)
+	}
+}
+
 // The node has a network namespace of its own, so the browser is on another machine.
 func TestPage_worksFromAnotherMachineWithRequiredTLS(t *testing.T) {
 	if _, err := exec.LookPath("chromium"); err != nil {
@@ -52,6 +64,7 @@ func TestPage_worksFromAnotherMachineWithRequiredTLS(t *testing.T) {
 		alone(t)
 		return
 	}
+	withoutIPv6(t)
 	c := startNodes(t, 1, func(i int, n *node) { plugIn(t, i, n) })
 	n, dir := c.nodes[0], t.TempDir()
 	socket := filepath.Join(n.dir, "data", "edged.sock")
