@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -42,7 +43,10 @@ func crashIdentity(t *testing.T, number int, seed uint64) {
 	hooks := newHookFS(fs)
 	hooks.tear.Store(true)
 	var shots []*crashfs.FS
+	var shooting sync.Mutex // Both copies of the identity are written at once.
 	shoot := func(fsOp) error {
+		shooting.Lock()
+		defer shooting.Unlock()
 		percent := []int{0, 100, rng.IntN(101)}[rng.IntN(3)]
 		shots = append(shots, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(rng.Uint64(), 2))}))
 		return nil

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ type fake struct {
 	before   func(topic string, from record.Offset) error // called before each fetch
 	perFetch int                                          // batches in an answer
 	options  Options                                      // options are those of each run, apart from Keep and Now.
+	fetching sync.Mutex                                   // A run asks for the ends of all logs at once, and before may change each log.
 }
 
 type fakeLog struct {
@@ -148,6 +150,8 @@ func (f *fake) SnapshotPart(_ context.Context, req wire.SnapshotRequest) (wire.S
 func (f *fake) Fetch(
 	_ context.Context, tp record.TopicPartition, id string, from record.Offset, _ int32,
 ) (r wire.FetchResponse, err error) {
+	f.fetching.Lock()
+	defer f.fetching.Unlock()
 	if f.before != nil {
 		if err := f.before(tp.Topic, from); err != nil {
 			return r, err

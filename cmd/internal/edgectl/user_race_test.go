@@ -2,9 +2,9 @@ package edgectl
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 )
 
@@ -12,14 +12,20 @@ func TestUserAdd_ofSeveralAtOnceOneWinsWithItsRules(t *testing.T) {
 	newHouse(t)
 	wantExit(t, "user add ann --generate-password --yes", 0, "may do everything")
 	const scripts = 6
-	codes := make([]int, scripts)
-	var wg sync.WaitGroup
+	var commands []*exec.Cmd
 	for i := range scripts {
-		wg.Go(func() {
-			_, _, codes[i] = edgectl(t, "", fmt.Sprintf("user add plc --generate-password --write plant/%d", i))
-		})
+		line := fmt.Sprintf("user add plc --generate-password --write plant/%d", i)
+		command := exec.CommandContext(t.Context(), "edgectl", strings.Fields(line)...)
+		if err := command.Start(); err != nil {
+			t.Fatal(err)
+		}
+		commands = append(commands, command)
 	}
-	wg.Wait()
+	var codes []int
+	for _, command := range commands {
+		_ = command.Wait() // All commands but one fail, and the exit codes say which.
+		codes = append(codes, command.ProcessState.ExitCode())
+	}
 	winner := slices.Index(codes, 0)
 	rules, _, _ := edgectl(t, "", "acl list")
 	hasOwnRule := strings.Contains(rules, fmt.Sprint("plant/", winner))
