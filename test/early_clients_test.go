@@ -242,6 +242,7 @@ func knockNative(ctx context.Context, at addresses, as credential) answer {
 		_, err = cl.NewProducer(client.ProducerConfig{}).ProduceSync(ctx, order)
 	}
 	_, isLost := errors.AsType[*client.ConnError](err)
+	isLate := errors.Is(err, context.DeadlineExceeded) // The lookup of a topic has its own timeout, and is repeated.
 	switch {
 	case err == nil:
 		return served
@@ -249,7 +250,7 @@ func knockNative(ctx context.Context, at addresses, as credential) answer {
 		return turnedAway
 	case errors.Is(err, record.ErrUnknownTopic):
 		return "unknown topic"
-	case isLost, record.Retriable(err), ctx.Err() != nil:
+	case isLost, isLate, record.Retriable(err), ctx.Err() != nil:
 		return tryAgain
 	}
 	return answer(err.Error())
