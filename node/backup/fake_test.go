@@ -32,7 +32,9 @@ type fake struct {
 	before   func(topic string, from record.Offset) error // called before each fetch
 	perFetch int                                          // batches in an answer
 	options  Options                                      // options are those of each run, apart from Keep and Now.
-	fetching sync.Mutex                                   // A run asks for the ends of all logs at once, and before may change each log.
+
+	// A run asks for the ends of all logs at once, and before may change each log.
+	fetching sync.Mutex
 }
 
 type fakeLog struct {
