@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -26,10 +28,14 @@ type sizedFS struct {
 	total *atomic.Int64
 }
 
+// GetDiskUsage counts a file with two names once, as a disk does. A new segment has two names while Pebble ingests it.
 func (f sizedFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	var used int64
+	var counted []fs.FileInfo
 	err := filepath.Walk(f.dir, func(_ string, info fs.FileInfo, err error) error {
-		if err == nil && !info.IsDir() { // a file may be removed meanwhile
+		isFile := err == nil && !info.IsDir() // A file may be removed meanwhile.
+		if isFile && !slices.ContainsFunc(counted, func(other fs.FileInfo) bool { return os.SameFile(info, other) }) {
+			counted = append(counted, info)
 			used += info.Size()
 		}
 		return nil
