@@ -85,10 +85,11 @@ func mqttNATS(t *testing.T) broker {
 	return broker{"NATS", addr, listening(t, addr, program, "-c", natsMQTTSettings(t, t.TempDir(), addr))}
 }
 
-// natsMQTTSettings returns the file with which NATS serves MQTT at addr, and syncs each message in dir.
+// natsMQTTSettings returns the file with which NATS serves MQTT at addr, and syncs each message in dir. On a
+// slow card messages wait for their turn, and by default NATS disconnects a device whose message has waited for 5 s.
 func natsMQTTSettings(t *testing.T, dir, addr string) string {
 	const format = "server_name: n\nlisten: %s\n" +
-		"jetstream { store_dir: %q, sync_interval: always }\nmqtt { listen: %s }\n"
+		"jetstream { store_dir: %q, sync_interval: always }\nmqtt { listen: %s, js_api_timeout: \"5m\" }\n"
 	settings := filepath.Join(t.TempDir(), "nats.conf")
 	if err := os.WriteFile(settings, fmt.Appendf(nil, format, freePort(t, "127.0.0.1"), dir, addr), 0o644); err != nil {
 		t.Fatal(err)

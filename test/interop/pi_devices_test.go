@@ -233,11 +233,4 @@ func (f *crowd) sendReadings(more func(sent int) bool) (sent int) {
 }
 
 // introduce lets each device send its first message, which costs more than a later message.
-func (f *crowd) introduce() {
-	// NATS syncs each message alone, and disconnects a device whose message has waited too long for its turn.
-	const mostOwed = 100
-	f.sendReadings(func(sent int) bool {
-		f.awaitOwed(mostOwed)
-		return sent < len(f.devices)
-	})
-}
+func (f *crowd) introduce() { f.sendReadings(func(sent int) bool { return sent < len(f.devices) }) }
